@@ -96,11 +96,17 @@ groups:
             No node of cluster {{ $labels.cluster }} has the vote;
             run corosync-qnetd-tool explain '{{ reReplaceAll "'" `'\''` $labels.cluster }}' to find out why
       - alert: CorosyncQnetdClusterLost
-        expr: corosync_qnetd_cluster_lost == 1
+        expr: corosync_qnetd_cluster_lost == 1 unless corosync_qnetd_cluster_shut_down
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: "No node of cluster {{ $labels.cluster }} is connected to the arbiter; run corosync-qnetd-tool status for advice"
+      - alert: CorosyncQnetdClusterShutDown
+        expr: corosync_qnetd_cluster_shut_down == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "The last node of cluster {{ $labels.cluster }} has stopped its quorum device cleanly"
       - alert: CorosyncQnetdClusterUnstable
         expr: corosync_qnetd_cluster_unstable == 1
         labels: {severity: warning}

@@ -35,6 +35,18 @@ pub(crate) fn page(node: &Reports) -> String {
         "Whether a problem keeps recurring, even if it is absent at the moment.",
     )
     .add(&[], u8::from(status.unstable.is_some()));
+    page.gauge(
+        "corosync_qdevice_unplanned_restart",
+        "Whether the previous process of the daemon ended without a clean stop.",
+    )
+    .add(&[], u8::from(status.unplanned_restart));
+    let mut shut_down = page.gauge(
+        "corosync_qdevice_node_shut_down",
+        "An absent node that was shut down cleanly.",
+    );
+    for node in &status.shut_down {
+        shut_down.add(&[("node_id", node)], 1);
+    }
     let mut survives = page.gauge(
         "corosync_qdevice_survives_failure",
         "Whether the cluster keeps its quorum after any single failure and after a reboot of this node; absent if that is unknown.",

@@ -1,5 +1,5 @@
 use libqdevice::client::{ClientConfig, QdeviceSettings};
-use libqdevice::events::{DeviceEventBuilder, NodeProblems, Source};
+use libqdevice::events::{DeviceEventBuilder, NodeProblems, Source, StoredAlarms};
 use libqdevice::io::health_file::HealthFile;
 use libqdevice::notify;
 use libqdevice::report::{DeviceReport, HealthLevel, NoForce};
@@ -8,18 +8,23 @@ use tokio::sync::oneshot;
 /// Publishes the client's events and receives requests to the hub.
 pub(crate) type EventPublisher = notify::EventPublisher<DeviceEventBuilder>;
 
-/// Creates the publisher, with the problems that the last process has left open in the returned file.
+/// Creates the publisher, with the problems and the mail that the last process has left in the returned file.
 pub(crate) fn start(
     config: &ClientConfig,
     settings: &QdeviceSettings,
-) -> (EventPublisher, HealthFile<NodeProblems>) {
-    let mut builder =
-        DeviceEventBuilder::new(config.cluster_name.clone(), config.node, &config.names);
-    let (file, stored) = HealthFile::open(&settings.server_file, NodeProblems::from_text);
-    if let Some(problems) = stored {
-        builder.node_health_mut().restore(problems);
+) -> (EventPublisher, HealthFile<StoredAlarms<NodeProblems>>) {
+    let builder = DeviceEventBuilder::new(config.cluster_name.clone(), config.node, &config.names);
+    let mut publisher = EventPublisher::new(Source::Qdevice, builder);
+    let (file, stored) = HealthFile::open(
+        &settings.server_file,
+        StoredAlarms::<NodeProblems>::from_text,
+    );
+    let cluster = config.cluster_name.to_text().0;
+    if let Some(stored) = stored.filter(|stored| stored.problems.is_of(&cluster, config.node)) {
+        let problems = publisher.restore(stored);
+        publisher.builder_mut().node_health_mut().restore(problems);
     }
-    (EventPublisher::new(Source::Qdevice, builder), file)
+    (publisher, file)
 }
 
 /// Request to the hub from D-Bus.

@@ -1,10 +1,10 @@
 //! Replies to `corosync-qdevice-tool`.
 
 use libqdevice::client::{self, Node, RunReport};
+use libqdevice::events::NodeHealth;
 use libqdevice::io::clock::{self, heading, wall_moment};
 use libqdevice::io::ipc_server::Then;
 use libqdevice::ipc::{QdeviceJson, QdeviceRequest, Reply};
-use libqdevice::report::checks::Finding;
 use libqdevice::report::{Certificate, DeviceReport, NoTakeOver, check_take_over, judge};
 use std::fmt::Write as _;
 
@@ -20,7 +20,8 @@ pub(crate) struct State<'a> {
     /// Why the last attempt to store the agreement has failed.
     pub(crate) store_error: Option<&'a str>,
     pub(crate) stalled_ms: Option<u64>,
-    pub(crate) unstable: Option<&'a Finding>,
+    pub(crate) health: &'a NodeHealth,
+    pub(crate) is_unplanned_restart: bool,
 }
 
 /// Answer to a request.
@@ -34,6 +35,8 @@ pub(crate) enum Answer {
     Hooks,
     /// Results of the hooks, after they have run for a test.
     TestHooks,
+    /// The device is being removed. The reply is empty.
+    Forget,
     /// The node must take over. The reply is empty.
     TakeOver,
     /// The node must start a take-over, and drop it if the connection ends first.
@@ -86,6 +89,7 @@ pub(crate) fn answer(state: State<'_>, line: &[u8]) -> Answer {
         Ok(QdeviceRequest::Json(QdeviceJson::Events)) => return Answer::Events,
         Ok(QdeviceRequest::Json(QdeviceJson::Hooks)) => return Answer::Hooks,
         Ok(QdeviceRequest::Json(QdeviceJson::TestHooks)) => return Answer::TestHooks,
+        Ok(QdeviceRequest::Forget) => return Answer::Forget,
         Ok(QdeviceRequest::Shutdown) => return Answer::Reply(Reply::done(), Then::Shutdown),
         Err(error) => error.into(),
     };
@@ -117,7 +121,9 @@ pub(crate) fn report(state: State<'_>) -> DeviceReport {
     let mut report = client::device_report(state.node, heading("qdevice-status"), &wall_moment);
     report.certificates = state.certificates.to_vec();
     report.stalled_ms = state.stalled_ms;
-    report.unstable = state.unstable.cloned();
+    report.unstable = state.health.unstable().cloned();
+    report.shut_down = state.health.shut_down().to_vec();
+    report.unplanned_restart = state.is_unplanned_restart;
     if let Some(storage) = &mut report.storage {
         state.server_file.clone_into(&mut storage.file);
         if storage.failing.contains(&report.node) {

@@ -40,6 +40,10 @@ impl Signals {
         }
     }
 
+    pub(crate) const fn has_received(&self) -> bool {
+        self.received
+    }
+
     /// Requests a shutdown as SIGTERM does.
     pub(crate) const fn request_shutdown(&mut self) {
         self.received = true;

@@ -171,6 +171,8 @@ impl Start<'_> {
             last_servers,
             health_log: HealthLog::default(),
             health_file,
+            is_stopping: false,
+            is_removed: false,
             vote_log: VoteLog::default(),
             idle: Idle::default(),
             stalls: Stalls::default(),
@@ -200,6 +202,7 @@ impl Start<'_> {
                 return Err(crit("Can't get initial votequorum membership information."));
             }
         };
+        hub.finish_alarms(&ended).await;
         hub.heuristics.shutdown().await;
         Ok(ended)
     }

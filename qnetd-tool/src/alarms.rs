@@ -2,7 +2,10 @@
 
 use libqdevice::report::checks::Finding;
 use libqdevice::report::fix::by_hand;
-use libqdevice::report::{Code, LostCluster, ServerReport, UnstableCluster, lost_cluster_fix};
+use libqdevice::report::{
+    Code, LostCluster, REJECTION_FIX, ServerReport, UnstableCluster, lost_cluster_fix,
+    stopped_cluster_fix,
+};
 use tool_common::words;
 
 pub(crate) fn findings(server: &ServerReport) -> impl Iterator<Item = Finding> {
@@ -17,11 +20,19 @@ fn lost(cluster: &LostCluster) -> Finding {
         words::local(cluster.since_ms),
         if cluster.shut_down {
             ", when the last one stopped corosync-qdevice cleanly"
+        } else if cluster.since_start {
+            ", when this arbiter started. It cannot tell when the nodes left"
         } else {
             ""
         }
     );
-    let fix = by_hand(lost_cluster_fix(&cluster.cluster_name()));
+    let fix = if cluster.rejected {
+        by_hand(REJECTION_FIX)
+    } else if cluster.shut_down {
+        by_hand(stopped_cluster_fix(&cluster.cluster_name()))
+    } else {
+        by_hand(lost_cluster_fix(&cluster.cluster_name()))
+    };
     Finding::warning(Code::ClusterLost, text, fix)
 }
 

@@ -135,6 +135,18 @@ fn alarms(page: &mut Page, status: &ServerReport) {
     for cluster in &status.lost_clusters {
         lost.add_named(&cluster.name, cluster.name_hex.as_deref(), &[], 1);
     }
+    let mut shut_down = page.gauge(
+        "corosync_qnetd_cluster_shut_down",
+        "A lost cluster whose last node stopped its daemon cleanly.",
+    );
+    for cluster in status.lost_clusters.iter().filter(|one| one.shut_down) {
+        shut_down.add_named(&cluster.name, cluster.name_hex.as_deref(), &[], 1);
+    }
+    page.gauge(
+        "corosync_qnetd_unplanned_restart",
+        "Whether the previous process of the daemon ended without a clean stop.",
+    )
+    .add(&[], u8::from(status.unplanned_restart));
     let mut unstable = page.gauge(
         "corosync_qnetd_cluster_unstable",
         "A cluster with a recurring problem.",

@@ -26,9 +26,9 @@ pub(crate) fn publish(
             return;
         }
         for event in server_events(notice) {
+            health.note(now, &event);
             if rejections.passes(now, &event) {
                 log_vote(&event, notice);
-                health.note(now, &event);
                 events.push(event);
             }
         }

@@ -21,6 +21,7 @@ pub(crate) struct Query<'a> {
     /// Last failures of clients.
     pub(crate) failures: &'a Failures,
     pub(crate) health: &'a ClusterHealth,
+    pub(crate) is_unplanned_restart: bool,
 }
 
 /// Answer to a query.
@@ -126,6 +127,7 @@ fn answer_in_json(server: &Server, request: QnetdJson, query: Query<'_>) -> Answ
             report.event_loop_lag_ms = query.waited;
             report.certificates = query.certificates.to_vec();
             report.failures = query.failures.all();
+            report.unplanned_restart = query.is_unplanned_restart;
             report.lost_clusters = query.health.lost(clock::now(), report.heading.at_ms);
             report.unstable_clusters = query.health.unstable();
             Reply::json(&report)
@@ -248,6 +250,7 @@ mod tests {
             certificates: &[],
             failures: &Failures::default(),
             health: &ClusterHealth::default(),
+            is_unplanned_restart: false,
         };
         answer(server, query)
     }

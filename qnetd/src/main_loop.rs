@@ -70,12 +70,13 @@ impl MainLoop {
                 reached = self.alarm.reached(deadline) => {
                     reached?;
                     hub.lock().handle_timeout();
-                    let has_more = hub.lock().check_health();
+                    let has_more = hub.lock().check_health(&mut self.hooks);
                     if has_more {
                         yield_now().await;
                     }
                 }
                 () = earlier.notified() => {}
+                delivery = self.hooks.delivery() => hub.lock().on_delivery(delivery),
                 () = pulse.due() => pulse.beat(hub.lock().server().summary()),
                 event = ipc.next() => match event {
                     IpcEvent::Asked(question) => {

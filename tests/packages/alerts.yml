@@ -22,6 +22,10 @@ tests:
         values: 0x5
       - series: corosync_qnetd_cluster_lost{instance="qnetd",cluster="prod"}
         values: 1x5
+      - series: corosync_qnetd_cluster_lost{instance="qnetd",cluster="night"}
+        values: 1x5
+      - series: corosync_qnetd_cluster_shut_down{instance="qnetd",cluster="night"}
+        values: 1x5
       - series: corosync_qnetd_cluster_unstable{instance="qnetd",cluster="lab"}
         values: 1x5
       - series: corosync_qdevice_unstable{instance="node1"}
@@ -34,6 +38,12 @@ tests:
       - series: corosync_qnetd_certificate_not_after_seconds{instance="qnetd",subject="CN=new"}
         values: 31536000x5
     alert_rule_test:
+      - eval_time: 5m
+        alertname: CorosyncQnetdClusterShutDown
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: qnetd, cluster: night}
+            exp_annotations:
+              summary: The last node of cluster night has stopped its quorum device cleanly
       - eval_time: 5m
         alertname: CorosyncQnetdClusterLost
         exp_alerts:

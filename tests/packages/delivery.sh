@@ -43,7 +43,22 @@ absent_mail_server() {
     sleep 130
     mail_server server start
     mail_server node1 start
-    announces "the mail servers return after two minutes" 'degraded ok|degraded ok|'
+    announces "the mail servers return after two minutes" 'ok|degraded ok|' 'degraded ok|degraded ok|'
+    check "the arbiter's all-clear includes the missed alarm" last_mail_says server 'but earlier: node2'
+}
+
+restart_without_mail_server() {
+    local has_failed='corosync-qnetd-tool doctor | grep "Code: hook-failed"'
+    forget_history
+    mail_server server stop
+    loses_power node2 3
+    tries=120 soon "the arbiter cannot send its alarm" on server "$has_failed"
+    step server 'systemctl restart corosync-qnetd'
+    soon "the doctor still says so after a restart" on server "$has_failed"
+    mail_server server start
+    announces "the mail server returns" 'degraded|degraded|'
+    boots node2
+    announces "so does node2" 'ok|ok|'
 }
 
 slow_mail_server() {
@@ -86,13 +101,42 @@ sends_through_relay() { # MACHINE TOOL
     soon "so it does with the domain of the mail server" on node3 "grep -r '^Return-Path: <.*@$1.example.net>' /var/mail"
 }
 
-# A copy of the hook of 4.0.0-rc.6, which does not ask for retries.
+# Copies of the hooks of 4.0.0-rc.6, which does not ask for retries, and of 4.0.0-rc.7.
 released_mail_hook() {
-    local hook=/etc/corosync/qnetd/hooks.d/mail
-    git -C "$here" show 45ca95d3:examples/hooks/mail | "$here/sysboot.sh" in server sh -c "install /dev/stdin $hook"
-    # exim can still be starting after its restart, and this hook would then lose the mail. Even later, its greeting takes seconds.
-    soon "the mail server answers" on server 'nc -w 20 -W 1 127.0.0.1 25 </dev/null | grep ^220'
-    fails_to_reload
-    announces "a copy of the released hook" 'certificates-kept||' '||'
+    local release hook=/etc/corosync/qnetd/hooks.d/mail
+    for release in 45ca95d3 a67c8df8; do
+        git -C "$here" show $release:examples/hooks/mail | "$here/sysboot.sh" in server sh -c "install /dev/stdin $hook"
+        # exim can still be starting after its restart, and the older hook would then lose the mail. Even later, its greeting takes seconds.
+        soon "the mail server answers" on server 'nc -w 20 -W 1 127.0.0.1 25 </dev/null | grep ^220'
+        fails_to_reload
+        announces "a copy of the hook of $release" 'certificates-kept||' '||'
+    done
     link_mail_hook_of_server
+}
+
+# relayed PATTERN: whether a mail of a node has reached the relay of strict_relay with such a line of JSON.
+relayed() { grep -h '^{.*"source":"qdevice"' "$SB_DIR"/node3/upper/var/mail/* | grep "$1"; }
+
+# node1 starts alone, as one of four nodes with names of 30 letters.
+long_names() {
+    local conf=/etc/corosync/corosync.conf name=production-database-in-berlin id
+    step node2 'systemctl stop corosync'
+    step node1 "systemctl stop corosync; cp $conf /root/two-nodes; sed -i 's/name: node/name: $name/' $conf"
+    step server 'systemctl stop corosync-qnetd'
+    for id in 3 4; do
+        step node1 "sed -i '/^nodelist/a node {\\nname: $name$id\\nnodeid: $id\\nring0_addr: 10.0.0.1$id\\n}' $conf"
+    done
+    step node1 'systemctl start corosync corosync-qdevice'
+    tries=320 soon "the relay gets an alarm whose JSON had to be shortened" relayed '"new":"inquorate".*\.\.\."}$'
+    step server 'systemctl start corosync-qnetd'
+    step node1 "systemctl stop corosync; cp /root/two-nodes $conf; systemctl start corosync corosync-qdevice"
+    step node2 'systemctl start corosync corosync-qdevice'
+    tries=120 soon "and its all-clear" relayed '"new":"ok"'
+}
+
+removed_device() {
+    step node2 "$tool remove --yes"
+    tries=120 soon "node1 misses the device of node2" relayed '"problems":\["node-apart"\]'
+    step node1 "$tool remove --yes"
+    soon "the removal of its own device closes that alarm" relayed '"new":"ok","reason":"removed"'
 }

@@ -22,8 +22,9 @@ mail_trial() { # SUITE PACKAGE
         on $name 'journalctl --rotate; journalctl --vacuum-time=1s' >/dev/null 2>&1
     done
     all_join
-    for case in ${CASES:-set_up_mail quiet_routine quiet_outages quiet_boot lost_node lost_arbiter lost_quorum \
-        broken_mail_server late_mail_server absent_mail_server slow_mail_server released_mail_hook strict_relay}; do
+    for case in ${CASES:-set_up_mail quiet_routine quiet_outages quiet_boot lost_node lost_arbiter lost_quorum silence \
+        power_cut broken_mail_server late_mail_server absent_mail_server restart_without_mail_server slow_mail_server released_mail_hook \
+        strict_relay long_names removed_device}; do
         $case
     done
     check "no shutdown has warned about D-Bus" warns_of_nothing D-Bus
@@ -45,12 +46,14 @@ UNIT
 }
 
 # These read the disk of a machine, which may be off. A signal ClientRejected shows as "rejected".
-mails_of() { cat "$SB_DIR/$1"/upper/var/mail/* 2>/dev/null | sed -n 's/^Subject: corosync-.* //p' | tr -d '()' | xargs; }
+# Restarts are counted separately, because the speed of the boot decides whether they share a mail with the all-clear.
+restarts_of() { grep -ho '"event":"unplanned-restart"' "$SB_DIR/$1"/upper/var/mail/* | sed 's/.*/restart/' | xargs; }
+mails_of() { cat "$SB_DIR/$1"/upper/var/mail/* 2>/dev/null | sed -n -e '/: unplanned-restart$/d' -e 's/^Subject: corosync-.* //p' | tr -d '()' | xargs; }
 signals_of() {
     sed -n -e 's/.*"HealthChanged".*"data":\["trial","[a-z]*","\([a-z]*\)".*/\1/p' -e 's/.*"ClientRejected".*/rejected/p' \
         "$SB_DIR/$1/upper/var/log/signals" | xargs
 }
-# has_news mails|signals 'SERVER|NODE1|NODE2': compares the levels that have arrived since the last case.
+# has_news mails|signals|restarts 'SERVER|NODE1|NODE2': compares the levels that have arrived since the last case.
 declare -A earlier_news
 has_news() {
     local name all news=''
@@ -72,10 +75,19 @@ announces() {
 forget_news() {
     local name kind
     for name in $machines; do
-        for kind in mails signals; do
+        for kind in mails signals restarts; do
             earlier_news[$kind$name]=$(${kind}_of $name)
         done
     done
+}
+# Mail about a problem that keeps returning is paced, so the failures of earlier cases must not be remembered.
+forget_history() {
+    local name
+    for name in node1 node2; do
+        step $name "systemctl stop corosync-qdevice; rm /var/lib/corosync/qdevice-servers.health; systemctl start corosync-qdevice; $tool wait"
+    done
+    step server 'systemctl stop corosync-qnetd; rm /var/lib/corosync-qnetd/state.health; systemctl start corosync-qnetd'
+    soon "the arbiter knows the cluster again" on server 'grep trial /var/lib/corosync-qnetd/state.health'
 }
 # warns_of_nothing [WORD]
 warns_of_nothing() {
@@ -143,6 +155,9 @@ quiet_boot() {
     boots node2
     tries=120 soon "both nodes have the vote" votes 2
     announces "a boot of all machines" '||'
+    for name in $machines; do
+        check "$name has had no unplanned restart so far" test -z "$(restarts_of $name)"
+    done
 }
 
 # last_mail_says MACHINE WORDS
@@ -188,6 +203,7 @@ lost_arbiter() {
 }
 
 lost_quorum() {
+    forget_history
     isolated on
     announces "a split" 'degraded|degraded|inquorate'
     check "the property agrees" on node2 \
@@ -204,6 +220,33 @@ lost_quorum() {
     boots node1
     boots node2
     announces "they return" 'ok||'
+}
+
+silence() {
+    local hook=/etc/corosync/qdevice-hooks.d/mail
+    forget_history
+    documented node1 "mv $hook $hook.disabled" docs/guide/monitoring.md
+    step node2 'systemctl stop corosync'
+    announces "node1 is silenced" 'degraded||' 'degraded|degraded|'
+    step node1 "mv $hook.disabled $hook"
+    announces "it then reports the open problem" '|degraded|' '||'
+    step node2 'systemctl start corosync'
+    announces "and its end" 'ok|ok|'
+}
+
+power_cut() {
+    forget_history
+    forget_news
+    kill -KILL "$(cat "$SB_DIR/server/init.pid")"
+    loses_power node1 2
+    loses_power node2 3
+    "$here/sysboot.sh" down server 2>/dev/null
+    boots server
+    boots node1
+    boots node2
+    tries=120 soon "each machine reports its restart" has_news restarts 'restart|restart|restart'
+    check "the metrics show it" on node1 "$tool metrics | grep -x 'corosync_qdevice_unplanned_restart 1'"
+    announces "a power cut that is over" '||'
 }
 
 run_trials mail_exim mail_postfix

@@ -108,7 +108,8 @@ pub enum Reason {
     )]
     OtherServerAtAddress,
     #[error(
-        "This process did not run for {0} ms, so the arbiter may have given its vote to other nodes. Disconnecting from the arbiter"
+        "This process was stalled when its lease ended. The lease was last renewed {0} ms ago, so the arbiter may have given its \
+         vote to other nodes. Disconnecting from the arbiter"
     )]
     Overslept(u64),
     /// Half of the servers or fewer back this node. The node gives their votes back, because

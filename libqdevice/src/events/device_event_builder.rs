@@ -148,12 +148,13 @@ impl DeviceEventBuilder {
     /// Handles the current report of the node.
     pub fn health(&mut self, now: Time, report: &DeviceReport, out: &mut Vec<Event>) {
         let event = self.health.update(now, report);
-        out.extend(event.map(|event| Event {
-            cluster: Some(self.cluster.clone()),
-            node: Some(self.node),
-            node_name: self.node_name.clone(),
-            ..event
-        }));
+        out.extend(event.map(|event| self.of_node(event)));
+    }
+
+    /// Handles the removal of the device. Returns the event that closes the alarms of this node.
+    pub fn retire(&mut self) -> Event {
+        let event = self.health.retire();
+        self.of_node(event)
     }
 
     pub const fn node_health(&self) -> &NodeHealth {
@@ -205,12 +206,13 @@ impl DeviceEventBuilder {
         }
     }
 
-    fn of_node(&self, kind: EventKind) -> Event {
+    /// Adds the cluster and this node to an event.
+    pub fn of_node(&self, event: impl Into<Event>) -> Event {
         Event {
             cluster: Some(self.cluster.clone()),
             node: Some(self.node),
             node_name: self.node_name.clone(),
-            ..kind.into()
+            ..event.into()
         }
     }
 

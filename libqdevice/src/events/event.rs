@@ -1,7 +1,10 @@
+use super::health::Course;
 use crate::base::{
     AboutNode, Algorithm, Change, ClusterName, NodeId, NodeName, Protection, RingId, TieBreaker,
 };
+use crate::report::{HealthLevel, Problem};
 use serde::{Serialize, Serializer};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// An event as reported by D-Bus, hooks and `--watch`.
@@ -27,12 +30,30 @@ pub struct Event {
     /// Reason: a word from the tables in docs/reference/dbus.md.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reason: Option<&'static str>,
+    /// The open problems, in an event about the health of a cluster that is still monitored.
+    #[serde(flatten)]
+    pub alarm: Option<Box<Alarm>>,
     /// The main news in a few words, as for the subject of a mail.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub summary: Option<String>,
     /// Explanation as text.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub text: Option<String>,
+}
+
+/// The problems that are open after an event.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize)]
+pub struct Alarm {
+    /// The most serious one comes first.
+    #[serde(rename = "problems", serialize_with = "serialize_problems")]
+    pub(super) open: Vec<(Problem, Course)>,
+    /// Whether clean shutdowns have caused all of them, or in an all-clear, all that have ended.
+    pub(super) planned: bool,
+    #[serde(skip)]
+    pub(super) level: HealthLevel,
+    /// The most serious open problem in a few words.
+    #[serde(skip)]
+    pub(super) headline: Option<String>,
 }
 
 /// Kind of an event. The names in JSON are those of [`EventKind::name`].
@@ -115,6 +136,8 @@ pub enum EventKind {
     HealthReported,
     /// An administrator tests the hooks. Only they get this event.
     HookTest,
+    /// The daemon has started, and its previous process had not stopped cleanly.
+    UnplannedRestart,
 }
 
 impl From<EventKind> for Event {
@@ -127,6 +150,7 @@ impl From<EventKind> for Event {
             node_name: None,
             change: None,
             reason: None,
+            alarm: None,
             summary: None,
             text: None,
         }
@@ -166,4 +190,12 @@ fn serialize_name<S: Serializer>(
         Some(name) => serializer.collect_str(name),
         None => serializer.serialize_none(),
     }
+}
+
+fn serialize_problems<S: Serializer>(
+    open: &[(Problem, Course)],
+    serializer: S,
+) -> Result<S::Ok, S::Error> {
+    let words: BTreeSet<_> = open.iter().map(|(problem, _)| problem.word()).collect();
+    words.serialize(serializer)
 }

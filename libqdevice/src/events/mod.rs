@@ -6,13 +6,15 @@
 mod device_event_builder;
 mod event;
 mod health;
+mod mail;
 mod record;
 mod sentence;
 mod server_events;
 
 pub use device_event_builder::DeviceEventBuilder;
-pub use event::{Event, EventKind};
+pub use event::{Alarm, Event, EventKind};
 pub use health::{ClusterHealth, KnownClusters, NodeHealth, NodeProblems, UnknownCluster};
+pub use mail::{Delivery, Mail, Outbox, StoredAlarms};
 pub use record::{Record, SCHEMA, Source};
 pub use server_events::{RejectionLimit, server_events};
 

@@ -47,6 +47,32 @@ impl Record {
     pub fn json(&self) -> String {
         serde_json::to_string(self).expect("records consist of texts, numbers and lists")
     }
+
+    /// Returns the same as [`json`](Self::json), but shortens `text` if the line would be too long for a mail.
+    pub fn json_for_mail(&self) -> String {
+        const ELLIPSIS: &str = "...";
+        let json = self.json();
+        let (Some(text), excess @ 1..) =
+            (&self.event.text, json.len().saturating_sub(MAX_MAIL_LINE))
+        else {
+            return json;
+        };
+        let kept = prefix(text, text.len().saturating_sub(excess + ELLIPSIS.len()));
+        let mut shortened = self.clone();
+        shortened.event.text = Some(format!("{kept}{ELLIPSIS}"));
+        shortened.json()
+    }
+}
+
+/// Longest line that a mail server must relay, in bytes. [RFC 5321, 4.5.3.1.6]
+pub(super) const MAX_MAIL_LINE: usize = 998;
+
+/// Returns the longest start of a text that has at most `limit` bytes.
+pub(super) fn prefix(text: &str, limit: usize) -> &str {
+    (0..=limit.min(text.len()))
+        .rev()
+        .find_map(|end| text.get(..end))
+        .unwrap_or_default()
 }
 
 impl Source {

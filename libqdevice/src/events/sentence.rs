@@ -107,10 +107,14 @@ impl fmt::Display for Event {
             EventKind::HealthChanged | EventKind::HealthReported => {
                 write!(f, "Cluster {cluster}{}: {text}", level_text(new))
             }
+            EventKind::UnplannedRestart => f.write_str(UNPLANNED_RESTART),
             EventKind::HookTest => f.write_str("An administrator is testing the hooks"),
         }
     }
 }
+
+const UNPLANNED_RESTART: &str = "This daemon has started again, but had not recorded a clean stop. Its host may have lost power or \
+    been fenced, or the daemon may have failed. Look for the cause in the logs, and check your services";
 
 /// Returns what a level says about the cluster. A host without quorum or without nodes cannot know whether it serves elsewhere.
 fn level_text(word: &str) -> String {

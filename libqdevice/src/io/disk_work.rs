@@ -24,10 +24,10 @@ impl DiskWork {
     }
 }
 
-/// Waits until no thread uses a disk, at most until [`STOP_TIMEOUT`] after the first call. Cancel safe.
+/// Waits until no thread uses a disk, at most until [`STOP_TIMEOUT`] after the stop has begun. Cancel safe.
 pub async fn finish() {
     static WARNING: Once = Once::new();
-    let since = *STOPPING_SINCE.get_or_init(Instant::now);
+    let since = begin_stop();
     if timeout_at(since + WARN_AFTER, RUNNING.closed())
         .await
         .is_ok()
@@ -44,7 +44,11 @@ pub async fn finish() {
     let _ = timeout_at(since + STOP_TIMEOUT, RUNNING.closed()).await;
 }
 
-/// Whether [`finish`] has been called.
+/// Records that the daemon is stopping. Returns since when.
+pub fn begin_stop() -> Instant {
+    *STOPPING_SINCE.get_or_init(Instant::now)
+}
+
 pub(super) fn is_stopping() -> bool {
     STOPPING_SINCE.get().is_some()
 }

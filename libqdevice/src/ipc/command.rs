@@ -17,7 +17,7 @@ pub enum Command {
     /// Fails if [`ForceQuorum`](Self::ForceQuorum) would, and changes nothing.
     CheckForceQuorum,
     Shutdown,
-    /// Stops reporting a cluster as lost. The C program does not have this request.
+    /// Stops reporting a cluster as lost, or on a node, closes its alarms at the next stop. The C program does not have this request.
     Forget,
 }
 

@@ -90,6 +90,8 @@ pub enum QdeviceRequest {
     ForceQuorumAttached,
     /// Fails if [`ForceQuorum`](Self::ForceQuorum) would, and changes nothing.
     CheckForceQuorum,
+    /// Closes the alarms of the node at the next stop, because its device is being removed. The C program does not have this request.
+    Forget,
     /// Request for a reply in JSON. The C program does not have this request.
     Json(QdeviceJson),
     /// Stops the daemon after the reply.
@@ -123,6 +125,8 @@ impl QdeviceRequest {
             }
         } else if command.eq_ignore_ascii_case(b"check-force-quorum") {
             Ok(Self::CheckForceQuorum)
+        } else if command.eq_ignore_ascii_case(b"forget") {
+            Ok(Self::Forget)
         } else if command.eq_ignore_ascii_case(b"json") {
             QdeviceJson::parse(&mut words).map(Self::Json)
         } else {

@@ -1,5 +1,6 @@
 use super::Feed;
-use crate::events::{Event, Source};
+use crate::events::{Event, Outbox, Source, StoredAlarms};
+use crate::io::clock;
 use tokio::sync::mpsc::{self, Receiver, Sender};
 
 /// Publishes the events of a daemon. Never blocks its main loop.
@@ -7,6 +8,8 @@ use tokio::sync::mpsc::{self, Receiver, Sender};
 pub struct EventPublisher<B> {
     builder: B,
     feed: Feed,
+    outbox: Outbox,
+    is_unplanned_restart: bool,
 }
 
 impl<B> EventPublisher<B> {
@@ -14,7 +17,33 @@ impl<B> EventPublisher<B> {
     #[must_use]
     pub fn new(source: Source, builder: B) -> Self {
         let feed = Feed::new(source);
-        Self { builder, feed }
+        let now = clock::now();
+        Self {
+            builder,
+            feed,
+            outbox: Outbox::new(now, clock::wall_moment(now)),
+            is_unplanned_restart: false,
+        }
+    }
+
+    /// Continues with the mail of the previous process, and returns its problems.
+    pub fn restore<T>(&mut self, stored: StoredAlarms<T>) -> T {
+        self.is_unplanned_restart = stored.running;
+        self.outbox.restore(clock::now(), stored)
+    }
+
+    /// Whether the previous process has ended without a clean stop.
+    pub const fn is_unplanned_restart(&self) -> bool {
+        self.is_unplanned_restart
+    }
+
+    /// Returns the mail about the published events. Unlike a reader of the feed, it misses none of them.
+    pub const fn outbox(&self) -> &Outbox {
+        &self.outbox
+    }
+
+    pub const fn outbox_mut(&mut self) -> &mut Outbox {
+        &mut self.outbox
     }
 
     /// Returns the published events, for their readers.
@@ -27,12 +56,16 @@ impl<B> EventPublisher<B> {
         let mut events = Vec::new();
         build(&mut self.builder, &mut events);
         for event in events {
-            self.feed.publish(event);
+            self.publish_one(event);
         }
     }
 
     /// Publishes an event that needs no builder.
     pub fn publish_one(&mut self, event: Event) {
+        if Outbox::wants(&event.kind) {
+            self.outbox
+                .note(clock::now(), &self.feed.next_record(event.clone()));
+        }
         self.feed.publish(event);
     }
 

@@ -55,13 +55,16 @@ impl Feed {
 
     /// Publishes an event. Never blocks and never fails.
     pub fn publish(&mut self, event: Event) {
-        self.sequence += 1;
         if self.is_read(&event) {
-            let at_ms = clock::wall_millis();
-            let record = Record::new(self.source, self.sequence, at_ms, event);
             // Sending fails if the last reader has just disconnected.
-            let _ = self.sender.send(Arc::new(record));
+            let _ = self.sender.send(Arc::new(self.next_record(event)));
         }
+        self.sequence += 1;
+    }
+
+    /// Returns the record that an event gets if it is published next.
+    pub(super) fn next_record(&self, event: Event) -> Record {
+        Record::new(self.source, self.sequence + 1, clock::wall_millis(), event)
     }
 
     /// Returns the sequence number of the last event.

@@ -17,6 +17,12 @@ pub struct LostCluster {
     pub since_ms: Moment,
     /// Whether the last node has stopped its daemon cleanly.
     pub shut_down: bool,
+    /// Whether the cluster was already gone when the server started. `since_ms` is then the time of that start.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub since_start: bool,
+    /// Whether the server has rejected clients of the cluster since the loss.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub rejected: bool,
 }
 
 /// Cluster with a problem that keeps returning.
@@ -47,7 +53,25 @@ impl UnstableCluster {
 /// Returns what to do about a lost cluster.
 pub fn lost_cluster_fix(name: &ClusterName) -> String {
     format!(
-        "check the nodes and their network now. If you are sure that the cluster will not use this arbiter again, run {}",
+        "check the nodes now, and the network between them and this arbiter. {}",
+        if_retired(name)
+    )
+}
+
+/// Returns what to do about a cluster whose last node has stopped its daemon cleanly.
+pub fn stopped_cluster_fix(name: &ClusterName) -> String {
+    format!(
+        "if this is not planned, start the cluster on its nodes. {}",
+        if_retired(name)
+    )
+}
+
+fn if_retired(name: &ClusterName) -> String {
+    format!(
+        "If you are sure that the cluster will not use this arbiter again, run {}",
         shell_command("corosync-qnetd-tool forget", &[name.to_text().0])
     )
 }
+
+/// Fix for nodes that reach the server, but are rejected.
+pub const REJECTION_FIX: &str = "check the clocks of this arbiter and the nodes, and run corosync-qnetd-tool doctor to see why the connections fail";

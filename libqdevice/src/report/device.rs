@@ -22,6 +22,12 @@ pub struct DeviceReport {
     /// Warning about the problems that keep returning, whether or not they are present now.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unstable: Option<Finding>,
+    /// Absent nodes that have shut down cleanly.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub shut_down: Vec<NodeId>,
+    /// Whether the previous process of the daemon has ended without a clean stop.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub unplanned_restart: bool,
     /// Time after which votequorum discards the vote if the device does not renew it.
     pub timeout_ms: u64,
     /// How long votequorum waits for the vote of the device after a membership change.
@@ -103,7 +109,7 @@ pub struct DeviceReport {
 }
 
 /// Servers whose votes count on all nodes.
-#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
 pub struct AgreementReport {
     /// Names of the servers that count.
     pub servers: Vec<String>,
@@ -250,6 +256,14 @@ const fn yes() -> bool {
 }
 
 impl BackingServer {
+    /// Whether the server has answered the last failed attempt to connect.
+    pub(crate) fn rejects_node(&self) -> bool {
+        self.link
+            .last_failure
+            .as_ref()
+            .is_some_and(|failure| failure.cause.is_some() || failure.is_of_tls())
+    }
+
     pub fn is_connected(&self) -> bool {
         self.link.state == ConnectionState::Connected
     }
@@ -343,7 +357,14 @@ pub struct LinkFailure {
     pub cause: Option<FailureCause>,
 }
 
+// The released `LinkFault` and the reports of released daemons carry a failure only as a line of the log, so these methods read it.
 impl LinkFailure {
+    /// Returns the text without the fix that it may end with.
+    pub(crate) fn reason(&self) -> &str {
+        let reason = self.text.split(". Fix: ").next().unwrap_or_default();
+        reason.trim_end_matches('.')
+    }
+
     /// Whether the server has answered, but TLS has failed.
     pub fn is_of_tls(&self) -> bool {
         // With TLS 1.3, a node reads the alert of the server only after its handshake. So only the text shows it.

@@ -18,11 +18,14 @@ mod heuristics;
 mod hooks;
 mod judgement;
 pub mod phrases;
+mod problem;
 mod quorum;
 mod server;
 
 pub use crate::base::{Protection, Trigger};
-pub use alarms::{LostCluster, UnstableCluster, lost_cluster_fix};
+pub use alarms::{
+    LostCluster, REJECTION_FIX, UnstableCluster, lost_cluster_fix, stopped_cluster_fix,
+};
 pub use code::Code;
 pub use decision::{Decision, History, Input, Outcome, Told, WhatIf};
 pub use device::{
@@ -36,11 +39,12 @@ pub use heading::{Heading, Moment, SCHEMA};
 pub use health::{Condition, Health, HealthLevel, HealthState, NoTakeOver};
 pub use heuristics::{CommandEnd, CommandResult, HeuristicsMode, HeuristicsReport, HeuristicsRun};
 pub use hooks::{HookReport, HookRun, HooksReport};
-pub(crate) use judgement::node_faults;
+pub(crate) use judgement::Diagnosis;
 pub use judgement::{
     CANCEL_WAIT, RENAME_CLUSTER, check_take_over, diagnose, judge, same_on_all_nodes,
 };
 pub use judgement::{cluster_condition, node_condition};
+pub(crate) use problem::Problem;
 pub use quorum::{QuorumView, VoterReport};
 pub use server::{
     Certificate, Clients, ClusterList, ClusterReport, ConfiguredNode, Counts, Disconnects, Failure,

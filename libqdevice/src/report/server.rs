@@ -39,6 +39,9 @@ pub struct ServerReport {
     /// Clusters that have used this server, and have no connected node now.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub lost_clusters: Vec<LostCluster>,
+    /// Whether the previous process of the daemon has ended without a clean stop.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub unplanned_restart: bool,
     /// Clusters with a problem that keeps returning.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unstable_clusters: Vec<UnstableCluster>,

@@ -13,8 +13,10 @@ use super::{answers, conf_file};
 use crate::site::{ConfFile, Corosync, Node, Site, Votequorum, arbiters_of};
 use anyhow::{Context as _, Result, bail};
 use libqdevice::certs::JoinToken;
+use libqdevice::ipc::Command;
 use std::path::PathBuf;
 use std::time::Duration;
+use tool_common::answer::{Source, TextRequest};
 use tool_common::change::Change;
 use tool_common::cli::Context;
 use tool_common::doctor::qdevice_socket;
@@ -143,6 +145,11 @@ impl Procedure<'_> {
             let (enrolled, rest) = self.decide()?;
             self.machine(&enrolled).apply(&rest.steps, self.change)?;
             return Ok((site, rest));
+        }
+        let is_removal = matches!(plan.goal, Goal::Removed | Goal::DaemonOff(_));
+        if is_removal && plan.steps.contains(&Step::StopDaemon) && !self.change.is_dry_run() {
+            // The daemon then closes its alarms when it stops. An older one rejects the request, which must not prevent the removal.
+            let _ = Source::at(&self.socket).text(&TextRequest::brief(Command::Forget));
         }
         self.machine(&site).apply(&plan.steps, self.change)?;
         Ok((site, plan))

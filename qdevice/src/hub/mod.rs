@@ -2,6 +2,8 @@
 //!
 //! It makes no decisions, and never waits for anything that could delay a vote.
 
+mod alarms;
+mod notifications;
 mod requests;
 
 pub(crate) use requests::Order;
@@ -17,17 +19,16 @@ use crate::keys::Keys;
 use crate::last_servers::LastServers;
 use crate::last_vote::LastVote;
 use crate::links::Links;
-use crate::resolve::resolve_nodes;
 use crate::service_manager::report_ready;
 use crate::signals::Signals;
 use crate::stalls::Stalls;
 use crate::vote_log::VoteLog;
-use libqdevice::base::{self, Millis, NodeId, Time};
+use libqdevice::base::{self, Millis, Time};
 use libqdevice::client::{
-    Action, CastFault, ClusterConfig, CmapSnapshot, Corosync as FromCorosync, Event, LeftVote,
-    Link as FromLink, Node, PROCESS_GROUP, QdeviceSettings, RunReport, unresolved_names,
+    Action, CastFault, CmapSnapshot, Corosync as FromCorosync, Event, LeftVote, Link as FromLink,
+    Node, PROCESS_GROUP, QdeviceSettings, RunReport,
 };
-use libqdevice::events::NodeProblems;
+use libqdevice::events::{Delivery, NodeProblems, StoredAlarms};
 use libqdevice::io::clock::{self, Alarm};
 use libqdevice::io::detach::Readiness;
 use libqdevice::io::health_file::HealthFile;
@@ -51,7 +52,11 @@ pub(crate) struct Hub<'a, C> {
     pub(crate) last_vote: LastVote,
     pub(crate) last_servers: LastServers,
     pub(crate) health_log: HealthLog,
-    pub(crate) health_file: HealthFile<NodeProblems>,
+    pub(crate) health_file: HealthFile<StoredAlarms<NodeProblems>>,
+    /// Whether the clean stop has been recorded.
+    pub(crate) is_stopping: bool,
+    /// Whether the device is being removed from this node.
+    pub(crate) is_removed: bool,
     pub(crate) vote_log: VoteLog,
     pub(crate) idle: Idle,
     pub(crate) stalls: Stalls,
@@ -90,6 +95,8 @@ pub(crate) enum Ended {
 
 /// Event the hub waits for.
 enum Wakeup {
+    /// A signal has arrived, and the clean stop has yet to be recorded.
+    Stopping,
     Signal,
     Timer(io::Result<()>),
     Corosync(CorosyncEvent),
@@ -104,6 +111,7 @@ enum Wakeup {
     HeuristicsDone(Option<RunReport>),
     /// The agreement was stored, or that has failed.
     AgreementStored(bool),
+    Mail(Delivery),
 }
 
 impl<C: Corosync> Hub<'_, C> {
@@ -125,11 +133,21 @@ impl<C: Corosync> Hub<'_, C> {
 
     /// Handles events until the daemon ends.
     pub(crate) async fn run(&mut self) -> Ended {
+        self.report_unplanned_restart();
         loop {
             self.stalls.on_wait(clock::now(), self.node.next_deadline());
             let wakeup = self.next().await;
             self.stalls.on_step(clock::now());
             let ended = match wakeup {
+                Wakeup::Stopping => {
+                    self.record_stop().await;
+                    None
+                }
+                Wakeup::Mail(delivery) => {
+                    self.on_delivery(delivery);
+                    None
+                }
+
                 Wakeup::Signal if self.signals.is_restart => self.handle(Event::Restart).await,
                 Wakeup::Signal => self.handle(Event::Shutdown).await,
                 Wakeup::Ipc(IpcEvent::ShutdownAnswered) => {
@@ -175,6 +193,7 @@ impl<C: Corosync> Hub<'_, C> {
             }
             self.links.avoid_foreign_servers(&self.node);
             self.show_state();
+            self.send_and_store_alarms();
         }
     }
 
@@ -193,11 +212,21 @@ impl<C: Corosync> Hub<'_, C> {
             self.watchdog.next(),
             self.health_log.next_deadline(),
             self.event_publisher.builder().next_deadline(),
+            self.event_publisher.outbox().next_deadline(),
         ];
         let deadline = deadlines.into_iter().flatten().min();
+        let signal = async {
+            if self.is_stopping {
+                self.signals.ready_to_exit().await;
+                Wakeup::Signal
+            } else {
+                self.signals.received().await;
+                Wakeup::Stopping
+            }
+        };
         tokio::select! {
             biased;
-            () = self.signals.ready_to_exit() => Wakeup::Signal,
+            wakeup = signal => wakeup,
             () = self.force_order.ended() => Wakeup::OrderEnded(Event::ForceAbandoned),
             () = self.take_over_order.ended() => Wakeup::OrderEnded(Event::TakeOverAbandoned),
             result = self.alarm.reached(deadline) => Wakeup::Timer(result),
@@ -208,6 +237,7 @@ impl<C: Corosync> Hub<'_, C> {
             is_stored = self.last_servers.agreement_stored() => Wakeup::AgreementStored(is_stored),
             connector = self.keys.renewed() => Wakeup::Keys(connector),
             incoming = self.requests.next() => Wakeup::Request(incoming),
+            delivery = self.hooks.delivery() => Wakeup::Mail(delivery),
             (server, event) = self.links.next() => Wakeup::Link(server, event),
         }
     }
@@ -345,7 +375,10 @@ impl<C: Corosync> Hub<'_, C> {
                 self.last_servers.store(hosts[server], id, &hosts);
             }
             Action::StoreAgreement(state) => self.last_servers.store_agreement(state),
-            Action::ForgetServers => self.last_servers.forget().await,
+            Action::ForgetServers => {
+                self.is_removed = true;
+                self.last_servers.forget().await;
+            }
             Action::EndJoining => end_joining(),
             Action::Tell(notice) => {
                 self.tell_notice(server, &notice);
@@ -389,75 +422,6 @@ impl<C: Corosync> Hub<'_, C> {
             tell!(Error, "Can't run heuristics {}", Numbered(&error));
             let result = base::Heuristics::Fail;
             failures.push_back((0, Event::Heuristics { run, result }));
-        }
-    }
-
-    async fn on_corosync(&mut self, event: CorosyncEvent) -> Option<Ended> {
-        self.idle.end();
-        let event = match event {
-            CorosyncEvent::Votequorum(running) => FromCorosync::Votequorum(running),
-            CorosyncEvent::WaitsForAll(is_waiting) => FromCorosync::WaitsForAll(is_waiting),
-            CorosyncEvent::Membership { ring, nodes } => {
-                self.event_publisher
-                    .publish(|builder, events| builder.membership(ring, &nodes, events));
-                FromCorosync::Membership { ring, nodes }
-            }
-            CorosyncEvent::Quorum { quorate, nodes } => {
-                self.event_publisher
-                    .publish(|builder, events| builder.quorum(quorate, events));
-                FromCorosync::Quorum { quorate, nodes }
-            }
-            CorosyncEvent::ExpectedVotes(votes) => {
-                let nodes = self.node.config().nodes.ids().collect();
-                let facts = self.vote_facts(nodes).await;
-                FromCorosync::ExpectedVotes { votes, facts }
-            }
-            CorosyncEvent::Config(snapshot) if unresolved_names(&snapshot).is_empty() => {
-                return self.on_config(&snapshot).await;
-            }
-            CorosyncEvent::Config(snapshot) => {
-                self.resolving = Some(Box::pin(resolve_nodes(snapshot)));
-                return None;
-            }
-            CorosyncEvent::Group(members) => {
-                self.node_health().on_group(clock::now(), &members);
-                FromCorosync::Group(members)
-            }
-            CorosyncEvent::DaemonEnded(node) => {
-                self.node_health().on_daemon_ended(clock::now(), node);
-                return None;
-            }
-            CorosyncEvent::Announced { node, text } => FromCorosync::Announced { node, text },
-            CorosyncEvent::Lost(service) => {
-                FromCorosync::Closed(format!("Can't dispatch {service} messages"))
-            }
-        };
-        self.handle(Event::Corosync(event)).await
-    }
-
-    async fn on_config(&mut self, snapshot: &CmapSnapshot) -> Option<Ended> {
-        self.resolving = None;
-        self.debug.apply(snapshot);
-        tracing::debug!("Configuration possibly changed");
-        let config = ClusterConfig::from_cmap(snapshot, self.settings);
-        let nodes = config
-            .as_ref()
-            .map_or(&self.node.config().nodes, |config| &config.nodes)
-            .ids()
-            .collect();
-        let facts = self.vote_facts(nodes).await;
-        self.handle(Event::Corosync(FromCorosync::Reloaded { config, facts }))
-            .await
-    }
-
-    async fn vote_facts(&mut self, nodes: Vec<NodeId>) -> libqdevice::client::VoteFacts {
-        tokio::select! {
-            biased;
-            facts = self.corosync.vote_facts(nodes.clone()) => facts,
-            () = self.signals.shutdown_timeout() => {
-                let failed = |node| (node, Err(CsError::TIMEOUT.to_string()));
-                nodes.into_iter().map(failed).collect()
-            }
         }
     }
 }

@@ -3,7 +3,6 @@
 use super::{Ended, Hub};
 use crate::corosync::Corosync;
 use crate::event_publisher::HubRequest;
-use crate::health_log::log_level;
 use crate::ipc::{self, Answer, State};
 use crate::service_manager::feed_watchdog;
 use libqdevice::client::{Event, HeuristicsMode, vote_text};
@@ -40,7 +39,8 @@ impl<C: Corosync> Hub<'_, C> {
             server_file: &self.settings.server_file,
             store_error: self.last_servers.error(),
             stalled_ms: self.stalls.longest(),
-            unstable: self.event_publisher.builder().node_health().unstable(),
+            health: self.event_publisher.builder().node_health(),
+            is_unplanned_restart: self.event_publisher.is_unplanned_restart(),
         }
     }
 
@@ -56,17 +56,7 @@ impl<C: Corosync> Hub<'_, C> {
         self.corosync.set_text(vote_text(&self.node));
         let report = ipc::report(self.state());
         self.vote_log.update(&report);
-        if let Some(health) = &report.health {
-            self.health_log
-                .update(clock::now(), health, self.node.config().timeout);
-        }
-        self.event_publisher.publish(|builder, events| {
-            builder.health(clock::now(), &report, events);
-            events.iter().for_each(log_level);
-        });
-        if let Some(problems) = self.node_health().take_unsaved() {
-            self.health_file.save(problems);
-        }
+        self.update_health(&report);
         let is_healthy = report.health.as_ref().is_some_and(Health::is_ok);
         if is_healthy && self.event_publisher.builder().next_deadline().is_none() {
             self.idle.begin(clock::now());
@@ -116,6 +106,10 @@ impl<C: Corosync> Hub<'_, C> {
             }
             Answer::Hooks => self.hooks.report(question),
             Answer::TestHooks => self.hooks.test(Source::Qdevice, question),
+            Answer::Forget => {
+                self.is_removed = true;
+                question.answer(Reply::done(), Then::Close);
+            }
             Answer::TakeOver => {
                 tell!(Notice, "An administrator requested a takeover");
                 question.answer(Reply::done(), Then::Close);

@@ -7,7 +7,7 @@ use e2e::stage::{Programs, Testbed};
 use libqdevice::base::{ClusterName, NodeId, NodeList, RingId, Time, Vote};
 use libqdevice::certs::{JoinToken, OpenTokens, Side, read_deny_list};
 use libqdevice::client::{CmapSnapshot, LastServers, LeftVote};
-use libqdevice::events::{KnownClusters, NodeProblems};
+use libqdevice::events::{KnownClusters, NodeProblems, StoredAlarms};
 use libqdevice::server::{Action, Event, Memory, PeerId, Server, ServerConfig};
 use libqdevice::wire::{Init, Message, NodeListKind, NodeListReport, PreInit};
 use serde_json::Value;
@@ -138,10 +138,14 @@ fn open_alarms_are_written_as_before() {
         let text = read(release, "servers.health");
         let problems = NodeProblems::from_text(text.as_bytes()).unwrap();
         assert_eq!(serde_json::to_string(&problems).unwrap(), text);
+        let stored = StoredAlarms::<NodeProblems>::from_text(text.as_bytes()).unwrap();
+        assert_eq!((stored.problems, stored.running), (problems, false));
 
         let text = read(release, "state.health");
         let clusters = KnownClusters::from_text(text.as_bytes()).unwrap();
         assert_eq!(serde_json::to_string(&clusters).unwrap(), text);
+        let stored = StoredAlarms::<KnownClusters>::from_text(text.as_bytes()).unwrap();
+        assert_eq!((stored.problems, stored.running), (clusters, false));
     }
 }
 

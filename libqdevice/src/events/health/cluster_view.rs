@@ -1,11 +1,16 @@
 //! The problems that the server observes in a cluster, and their wording.
 
-use super::message::{NO_REBOOT, Wording, after_shutdown, list};
+use super::entry::Course;
+use super::grammar::{Predicate, Subject, has, is, keeps, list, opening, plain};
+use super::message::{NO_REBOOT, Wording, after_shutdown};
 use super::peers::SHUTDOWN;
-use super::problem::{Departure, Problem, Urgency};
-use super::tracker::{Course, Tracker};
+use super::tracker::Tracker;
+use super::urgency::{Departure, Urgency};
 use crate::base::{ClusterName, NodeId, NodeName, NodeNames, Time};
-use crate::report::{ClusterReport, Condition, NodeReport, cluster_condition, lost_cluster_fix};
+use crate::report::{
+    ClusterReport, Condition, HealthLevel, NodeReport, Problem, REJECTION_FIX, cluster_condition,
+    lost_cluster_fix, stopped_cluster_fix,
+};
 
 /// A node that has disconnected since the start of the server, and has not returned.
 #[derive(Debug)]
@@ -16,6 +21,8 @@ pub(super) struct Departed {
     pub(super) at: Time,
     /// Whether it has disconnected since the last check.
     pub(super) is_new: bool,
+    /// Whether it has left the membership right after a clean stop, and has not been a member since.
+    pub(super) is_shut_down: bool,
 }
 
 pub(super) struct ClusterView<'a> {
@@ -26,16 +33,56 @@ pub(super) struct ClusterView<'a> {
     pub(super) departed: &'a [Departed],
     /// Whether a node has lost its quorum since the last check.
     pub(super) has_loss: bool,
+    /// Whether the last node to disconnect has stopped its daemon cleanly.
+    pub(super) is_shut_down: bool,
+    /// The reason for which clients of the cluster are being rejected.
+    pub(super) rejection: Option<&'a str>,
 }
 
 impl ClusterView<'_> {
     pub(super) fn problems(&self, now: Time, tracker: &Tracker) -> Vec<(Problem, Urgency)> {
-        let Some(report) = self.report else {
-            // Without a connected node, the server cannot see the end of any other problem.
-            let hidden = tracker.ongoing().map(|one| (one.clone(), Urgency::Routine));
-            let lost = (Problem::ClusterLost, urgency(self.departed.last()));
-            return [lost].into_iter().chain(hidden).collect();
+        let mut problems = match self.report {
+            Some(report) => self.of_nodes(now, report, tracker),
+            None => self.without_nodes(tracker),
         };
+        // Anyone can cause a rejection, so it matters only while a node is not connected.
+        let lacks_node = self
+            .report
+            .is_none_or(|report| !report.missing().is_empty());
+        if lacks_node && (self.rejection.is_some() || tracker.is_ongoing(&Problem::ClientRejected))
+        {
+            problems.push((Problem::ClientRejected, Urgency::Routine));
+        }
+        problems
+    }
+
+    fn without_nodes(&self, tracker: &Tracker) -> Vec<(Problem, Urgency)> {
+        let lost = if self.is_shut_down && !tracker.is_ongoing(&Problem::ClusterLost) {
+            (Problem::ClusterStopped, Urgency::Orderly)
+        } else {
+            (Problem::ClusterLost, urgency(self.departed.last()))
+        };
+        // Without a connected node, the server cannot see the end of any other problem.
+        let hidden = tracker
+            .ongoing()
+            .filter(|problem| problem.level() != HealthLevel::Gone)
+            .map(|problem| {
+                let urgency = if problem.is_planned() {
+                    Urgency::Orderly
+                } else {
+                    Urgency::Routine
+                };
+                (problem.clone(), urgency)
+            });
+        [lost].into_iter().chain(hidden).collect()
+    }
+
+    fn of_nodes(
+        &self,
+        now: Time,
+        report: &ClusterReport,
+        tracker: &Tracker,
+    ) -> Vec<(Problem, Urgency)> {
         let mut problems = Vec::new();
         if !report.nodes.iter().all(is_inquorate) {
             for node in &report.nodes {
@@ -54,26 +101,27 @@ impl ClusterView<'_> {
         }
         for node in report.missing() {
             let departed = self.departed(node);
-            let has_just_stopped = departed
-                .is_some_and(|one| one.how == Departure::Clean && now <= one.at.after(SHUTDOWN));
-            let has_failed = departed.is_some_and(|one| one.how != Departure::Clean);
             let stopped = Problem::NodeStopped(node);
-            let problem = if self.nodes().any(|one| one.membership.contains(&node)) {
-                Problem::NodeApart(node)
-            } else if has_just_stopped || tracker.is_present(&stopped) && !has_failed {
-                stopped
-            } else {
-                Problem::NodeMissing(node)
+            let has_shut_down = match departed {
+                Some(one) => {
+                    one.is_shut_down || one.how == Departure::Clean && now <= one.at.after(SHUTDOWN)
+                }
+                // The server has restarted since.
+                None => tracker.is_open(&stopped),
             };
-            problems.push((problem, urgency(departed)));
+            problems.push(if self.is_member(node) {
+                (Problem::NodeApart(node), urgency(departed))
+            } else if has_shut_down {
+                (stopped, Urgency::Orderly)
+            } else {
+                (Problem::NodeMissing(node), urgency(departed))
+            });
         }
         problems
     }
 
-    /// Whether the last node has stopped its daemon cleanly.
-    pub(super) fn is_shut_down(&self) -> bool {
-        let last = self.departed.last();
-        last.is_some_and(|one| one.how == Departure::Clean)
+    fn is_member(&self, node: NodeId) -> bool {
+        self.nodes().any(|one| one.membership.contains(&node))
     }
 
     fn nodes(&self) -> impl Iterator<Item = &NodeReport> {
@@ -89,18 +137,21 @@ impl ClusterView<'_> {
             .map_or(Departure::Unknown, |one| one.how)
     }
 
-    fn list(&self, nodes: impl IntoIterator<Item = NodeId>) -> String {
+    fn names(&self) -> NodeNames {
         let with_name = |one: &Departed| Some((one.node, one.name.clone()?));
-        let names: NodeNames = match self.report {
+        match self.report {
             Some(report) => report.names(),
             None => self.departed.iter().filter_map(with_name).collect(),
-        };
-        list(
-            &nodes
-                .into_iter()
-                .map(|id| names.phrase(id))
-                .collect::<Vec<_>>(),
-        )
+        }
+    }
+
+    fn list(&self, nodes: impl IntoIterator<Item = NodeId>) -> String {
+        let names = self.names();
+        let subjects: Vec<_> = nodes
+            .into_iter()
+            .map(|node| Subject::node(&names, node))
+            .collect();
+        list(&subjects)
     }
 
     /// Whether a connected node does not see all the other connected nodes.
@@ -133,37 +184,41 @@ impl ClusterView<'_> {
         parts.join("; ")
     }
 
-    fn lasting(&self, problem: &Problem) -> String {
-        let predicate = match problem {
+    fn lasting(&self, problem: &Problem) -> Predicate {
+        match problem {
+            Problem::ClientRejected => is("rejecting connections from the cluster")
+                .with_detail(self.rejection.unwrap_or("the log has the reason")),
             Problem::ClusterLost => {
-                return format!(
-                    "has lost all nodes, so the cluster may be down ({})",
-                    self.last_contact()
-                );
+                has("lost all nodes, so the cluster may be down").with_detail(self.last_contact())
             }
-            Problem::NoQuorum => "sees no node with quorum",
-            Problem::NodeStopped(_) => "shut down cleanly",
+            Problem::ClusterStopped => {
+                plain("shut", "down its quorum device cleanly").with_detail(self.last_contact())
+            }
+            Problem::NoQuorum => plain("sees", "no node with quorum"),
+            Problem::NodeStopped(_) => plain("shut", "down cleanly"),
             Problem::NodeMissing(node) if self.departure(*node) == Departure::Silent => {
-                "stopped responding (no shutdown was announced, and the rest of the cluster has lost contact too)"
+                plain("stopped", "responding").with_detail(
+                    "no shutdown was announced, and the rest of the cluster has lost contact too",
+                )
             }
-            Problem::NodeMissing(_) => "is down or cut off",
+            Problem::NodeMissing(_) => is("down or cut off"),
             Problem::NodeApart(node) if self.departure(*node) == Departure::Clean => {
-                "is in the cluster, but stopped corosync-qdevice"
+                is("in the cluster, but stopped corosync-qdevice")
             }
-            Problem::NodeApart(_) => "is in the cluster, but not connected to this arbiter",
+            Problem::NodeApart(_) => is("in the cluster, but not connected to this arbiter"),
             Problem::NoVote(node) if self.is_split_off(*node) => {
-                "is cut off by a network split (both sides still reach this arbiter)"
+                is("cut off by a network split").with_detail("both sides still reach this arbiter")
             }
             Problem::NoVote(node)
                 if self.nodes().any(|one| one.id == *node && is_inquorate(one)) =>
             {
-                "has no quorum"
+                has("no quorum")
             }
-            Problem::NoVote(_) | Problem::Fault(_) | Problem::ArbiterLost(_) => {
-                "has no vote from this arbiter"
-            }
-        };
-        predicate.to_owned()
+            Problem::NoVote(_)
+            | Problem::Fault(_)
+            | Problem::Status(_)
+            | Problem::ArbiterLost(_) => has("no vote from this arbiter"),
+        }
     }
 }
 
@@ -173,56 +228,65 @@ fn is_inquorate(node: &NodeReport) -> bool {
 
 /// The server drops a silent node only after its lease has ended.
 fn urgency(departed: Option<&Departed>) -> Urgency {
-    if departed.is_some_and(|one| one.is_new && one.how == Departure::Silent) {
-        Urgency::Harmful
-    } else {
-        Urgency::Routine
+    match departed {
+        Some(one) if one.how == Departure::Clean => Urgency::Orderly,
+        Some(one) if one.how == Departure::Silent && one.is_new => Urgency::Harmful,
+        Some(_) | None => Urgency::Routine,
     }
 }
 
 impl Wording for ClusterView<'_> {
-    fn subject(&self, problem: &Problem) -> String {
+    fn subject(&self, problem: &Problem) -> Subject {
         match problem.node() {
-            Some(node) => self.list([node]),
-            None => "this arbiter".to_owned(),
+            Some(node) => Subject::node(&self.names(), node),
+            None if *problem == Problem::ClusterStopped && self.report.is_none() => {
+                Subject::LastNode
+            }
+            None => Subject::ThisArbiter,
         }
     }
 
-    fn predicate(&self, problem: &Problem, course: Course) -> String {
-        let predicate = match problem {
-            _ if course == Course::Lasting => return self.lasting(problem),
-            Problem::ClusterLost => "keeps losing all nodes",
-            Problem::NoQuorum => "keeps seeing the connected nodes lose quorum",
-            Problem::NodeMissing(_) => "keeps dropping out of the cluster",
-            Problem::NodeStopped(_) => "keeps shutting down",
-            Problem::NodeApart(_) => "keeps losing the connection to this arbiter",
-            Problem::NoVote(_) | Problem::Fault(_) | Problem::ArbiterLost(_) => {
-                "keeps losing the vote or quorum"
-            }
-        };
-        predicate.to_owned()
+    fn predicate(&self, problem: &Problem, course: Course) -> Predicate {
+        match problem {
+            _ if course == Course::Lasting => self.lasting(problem),
+            Problem::ClientRejected => keeps("rejecting connections from the cluster"),
+            Problem::ClusterLost | Problem::ClusterStopped => keeps("losing all nodes"),
+            Problem::NoQuorum => keeps("seeing the connected nodes lose quorum"),
+            Problem::NodeMissing(_) => keeps("dropping out of the cluster"),
+            Problem::NodeStopped(_) => keeps("shutting down"),
+            Problem::NodeApart(_) => keeps("losing the connection to this arbiter"),
+            Problem::NoVote(_)
+            | Problem::Fault(_)
+            | Problem::Status(_)
+            | Problem::ArbiterLost(_) => keeps("losing the vote or quorum"),
+        }
     }
 
-    fn recovery(&self, problem: &Problem) -> String {
+    fn recovery(&self, problem: &Problem) -> Predicate {
         let is_removed = |node| self.nodes().all(|one| one.id != node);
-        let predicate = match problem {
-            _ if problem.node().is_some_and(is_removed) => "is no longer configured",
-            Problem::ClusterLost => "is in contact with the cluster again",
-            Problem::NoQuorum => "sees a node with quorum again",
+        match problem {
+            _ if problem.node().is_some_and(is_removed) => is("no longer configured"),
+            Problem::ClientRejected => is("accepting all nodes again"),
+            Problem::ClusterLost | Problem::ClusterStopped => {
+                is("in contact with the cluster again")
+            }
+            Problem::NoQuorum => plain("sees", "a node with quorum again"),
             Problem::NodeMissing(_) | Problem::NodeStopped(_) | Problem::NodeApart(_) => {
-                "is connected to this arbiter again"
+                is("connected to this arbiter again")
             }
-            _ if self.nodes().all(is_inquorate) => "is still without quorum",
-            Problem::NoVote(_) | Problem::Fault(_) | Problem::ArbiterLost(_) => {
-                "has the vote and quorum again"
-            }
-        };
-        predicate.to_owned()
+            _ if self.nodes().all(is_inquorate) => is("still without quorum"),
+            Problem::NoVote(_)
+            | Problem::Fault(_)
+            | Problem::Status(_)
+            | Problem::ArbiterLost(_) => has("the vote and quorum again"),
+        }
     }
 
     fn advice(&self, problem: &Problem, course: Course, who: &str) -> String {
         let doctor = |who: &str| format!("run corosync-qdevice-tool doctor on {who}");
         match (problem, course) {
+            (Problem::ClientRejected, _) => REJECTION_FIX.to_owned(),
+            (Problem::ClusterStopped, _) => stopped_cluster_fix(self.name),
             (Problem::ClusterLost, Course::Lasting) => lost_cluster_fix(self.name),
             (Problem::ClusterLost, Course::Unstable) => {
                 format!("check the network between this arbiter and the nodes. {NO_REBOOT}")
@@ -240,7 +304,7 @@ impl Wording for ClusterView<'_> {
             (Problem::NoVote(node), _) if self.is_split_off(*node) => {
                 "repair the network between the nodes (corosync-cfgtool -s on a node shows the links)".to_owned()
             }
-            (Problem::NoVote(_) | Problem::Fault(_) | Problem::ArbiterLost(_), _) => doctor(who),
+            (Problem::NoVote(_) | Problem::Fault(_) | Problem::Status(_) | Problem::ArbiterLost(_), _) => doctor(who),
         }
     }
 
@@ -261,7 +325,10 @@ impl Wording for ClusterView<'_> {
             (1, 2) if self.nodes().all(|node| node.membership.len() == 2) => {
                 format!("The cluster has quorum, but can lose it if {who} fails")
             }
-            (1, 2) => format!("{who} has quorum, but can lose it if {who} or this arbiter fails"),
+            (1, 2) => format!(
+                "{} has quorum, but can lose it if {who} or this arbiter fails",
+                opening(&[Subject::node(&self.names(), quorate[0])])
+            ),
             _ => format!(
                 "The cluster has quorum on {who}. Run corosync-qdevice-tool status there to see whether it would survive \
                  another failure"

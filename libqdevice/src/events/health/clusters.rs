@@ -1,12 +1,9 @@
 //! Health events of the server, for each of its clusters.
 
-use super::cluster_view::{ClusterView, Departed};
-use super::message::{event, unstable_finding};
-use super::problem::{Departure, Problem};
-use super::tracker::{BOOT, OpenProblems, Tracker};
-use crate::base::{
-    Change, ClusterName, DisconnectReason, Millis, NodeId, Quorate, StoredFault, Time, parse_stored,
-};
+use super::tracker::{BOOT, OpenProblems};
+use super::urgency::Departure;
+use super::watched::{Contact, RECONNECTING, Watched};
+use crate::base::{ClusterName, Millis, NodeId, StoredFault, Time, parse_stored};
 use crate::events::{Event, EventKind};
 use crate::report::checks::Finding;
 use crate::report::{ClusterReport, HealthLevel, LostCluster, Moment, UnstableCluster};
@@ -26,23 +23,15 @@ pub struct ClusterHealth {
     is_unsaved: bool,
     /// Earliest time for the next copy of all known clusters.
     next_save_at: Time,
-}
-
-#[derive(Debug)]
-struct Watched {
-    tracker: Tracker,
-    departed: Vec<Departed>,
-    check_at: Option<Time>,
-    /// Whether a node has lost its quorum since the last check.
-    has_loss: bool,
-    /// Whether the cluster has ever had a level. A client that only tries the server out is not missed.
-    is_known: bool,
+    started_at: Time,
 }
 
 #[derive(Debug, Clone, Copy)]
 struct Loss {
     forget_at: Time,
     is_shut_down: bool,
+    /// Whether the server has not seen the nodes leave, because it was not running.
+    is_since_start: bool,
 }
 
 /// The clusters of a server and their open problems, as its next start needs them.
@@ -61,6 +50,8 @@ struct KnownCluster {
     open: Option<OpenProblems>,
     lost_since_ms: Option<Moment>,
     shut_down: bool,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    since_start: bool,
 }
 
 impl KnownClusters {
@@ -76,7 +67,10 @@ pub struct UnknownCluster;
 impl ClusterHealth {
     /// Continues with the clusters of the last process. `wall` is the calendar time of `now`.
     pub fn restored(now: Time, wall: Moment, known: KnownClusters) -> Self {
-        let mut health = Self::default();
+        let mut health = Self {
+            started_at: now,
+            ..Self::default()
+        };
         for cluster in known.others.into_iter().take(MAX_KNOWN) {
             let name = ClusterName::of_text(&cluster.name, cluster.name_hex.as_deref());
             if let Some(since) = cluster.lost_since_ms {
@@ -84,6 +78,7 @@ impl ClusterHealth {
                 let loss = Loss {
                     forget_at: now.after(Millis(WEEK.0.saturating_sub(age)).max(BOOT)),
                     is_shut_down: cluster.shut_down,
+                    is_since_start: cluster.since_start,
                 };
                 health.lost.insert(name.clone(), loss);
             }
@@ -100,10 +95,19 @@ impl ClusterHealth {
     }
 
     fn expect(&mut self, now: Time, name: &ClusterName, open: Option<OpenProblems>) {
-        let entry = self.clusters.entry(name.clone());
-        entry
-            .or_insert_with(|| Box::new(Watched::new(now, open)))
-            .is_known = true;
+        self.clusters
+            .entry(name.clone())
+            .or_insert_with(|| Box::new(Watched::restored(now, open)));
+    }
+
+    /// Whether [`take_unsaved`](Self::take_unsaved) has ever returned the clusters.
+    pub fn has_been_saved(&self) -> bool {
+        self.next_save_at != Time::default()
+    }
+
+    /// Requests a write, because something else in the same file has changed.
+    pub const fn mark_unsaved(&mut self) {
+        self.is_unsaved = true;
     }
 
     /// Returns when to call [`take_unsaved`](Self::take_unsaved), so that a burst of changes costs one write.
@@ -121,10 +125,10 @@ impl ClusterHealth {
         let known = self
             .clusters
             .iter()
-            .filter(|(name, watched)| watched.is_known && is_storable(name));
+            .filter(|(name, watched)| watched.is_known() && is_storable(name));
         for (name, watched) in known.take(MAX_KNOWN) {
             let loss = self.lost.get(name);
-            match (name.to_text(), watched.tracker.open_problems(), loss) {
+            match (name.to_text(), watched.tracker().open_problems(), loss) {
                 ((name, None), None, None) => healthy.push(name),
                 ((name, name_hex), open, _) => others.push(KnownCluster {
                     name,
@@ -132,6 +136,7 @@ impl ClusterHealth {
                     open,
                     lost_since_ms: loss.map(|loss| loss.since(now, wall)),
                     shut_down: loss.is_some_and(|loss| loss.is_shut_down),
+                    since_start: loss.is_some_and(|loss| loss.is_since_start),
                 }),
             }
         }
@@ -145,18 +150,24 @@ impl ClusterHealth {
     /// Returns the announced level of a cluster.
     pub fn level(&self, cluster: &ClusterName) -> HealthLevel {
         let watched = self.clusters.get(cluster);
-        watched.map_or(HealthLevel::Starting, |one| one.tracker.level())
+        watched.map_or(HealthLevel::Starting, |one| one.tracker().level())
     }
 
     /// Returns the known clusters without a connected node. After a start, they first get the time to boot.
     pub fn lost(&self, now: Time, wall: Moment) -> Vec<LostCluster> {
         let report = |(name, loss): (&ClusterName, &Loss)| {
+            let rejected = self
+                .clusters
+                .get(name)
+                .is_some_and(|watched| watched.is_rejected());
             let (name, name_hex) = name.to_text();
             LostCluster {
                 name,
                 name_hex,
                 since_ms: loss.since(now, wall),
                 shut_down: loss.is_shut_down,
+                since_start: loss.is_since_start,
+                rejected,
             }
         };
         self.lost.iter().map(report).collect()
@@ -187,28 +198,35 @@ impl ClusterHealth {
 
     /// Handles another event of the server.
     pub fn note(&mut self, now: Time, event: &Event) {
-        // Anyone can cause a rejection, with any name.
-        let is_stranger = matches!(event.kind, EventKind::ClientRejected { .. });
-        let (Some(name), false) = (&event.cluster, is_stranger) else {
+        let Some(name) = &event.cluster else {
             return;
         };
+        if matches!(event.kind, EventKind::ClientRejected { .. }) {
+            // Anyone can cause a rejection, with any name, so it must not add a cluster.
+            if self
+                .clusters
+                .get_mut(name)
+                .is_some_and(|watched| watched.note_rejection(event))
+            {
+                self.schedule(name, now.after(DELAY));
+            }
+            return;
+        }
         let entry = self.clusters.entry(name.clone());
-        let watched = entry.or_insert_with(|| Box::new(Watched::new(now, None)));
+        let watched = entry.or_insert_with(|| Box::new(Watched::new(now)));
         watched.note(now, event);
         if matches!(event.kind, EventKind::ClusterAppeared { .. }) {
             self.is_unsaved |= self.lost.remove(name).is_some();
         }
-        let is_urgent = watched.has_loss || event.kind == EventKind::ClusterGone;
+        let is_urgent = watched.has_loss() || event.kind == EventKind::ClusterGone;
         let at = if is_urgent { now } else { now.after(DELAY) };
         watched.schedule(name, at, &mut self.checks);
     }
 
     /// Records that a node which has just disconnected had announced the clean stop of its daemon.
     pub fn note_clean_stop(&mut self, cluster: &ClusterName, node: NodeId) {
-        let watched = self.clusters.get_mut(cluster);
-        let mut departed = watched.into_iter().flat_map(|one| &mut one.departed);
-        if let Some(departed) = departed.find(|one| one.node == node) {
-            departed.how = Departure::Clean;
+        if let Some(watched) = self.clusters.get_mut(cluster) {
+            watched.note_clean_stop(node);
         }
     }
 
@@ -262,43 +280,40 @@ impl ClusterHealth {
         report: Option<&ClusterReport>,
     ) -> Option<Event> {
         let watched = self.clusters.get_mut(name)?;
-        watched.check_at = None;
-        if report.is_none() && !watched.is_known {
+        if report.is_none() && !watched.is_known() {
             self.remove(name);
             return None;
         }
-        let view = ClusterView {
-            name,
-            report,
-            departed: &watched.departed,
-            has_loss: take(&mut watched.has_loss),
+        let last_departure = watched.last_departure();
+        let is_shut_down = match self.lost.get(name) {
+            Some(loss) => loss.is_shut_down,
+            None => last_departure == Some(Departure::Clean),
         };
-        let tracker = &mut watched.tracker;
-        let before = (watched.is_known, tracker.open_problems());
-        let mut announcement = tracker.update(now, &view.problems(now, tracker));
-        let has_level = tracker.level() != HealthLevel::Starting;
-        watched.is_known |= has_level;
-        self.is_unsaved |= before != (watched.is_known, tracker.open_problems());
-        match unstable_finding(tracker.unstable(now), &view) {
+        let before = (watched.is_known(), watched.tracker().open_problems());
+        let (event, unstable) = watched.check(
+            now,
+            name,
+            match report {
+                Some(report) => Contact::Connected(report),
+                None if is_shut_down => Contact::ShutDown,
+                None => Contact::Lost,
+            },
+        );
+        self.is_unsaved |= before != (watched.is_known(), watched.tracker().open_problems());
+        match unstable {
             Some(finding) => self.unstable.insert(name.clone(), finding),
             None => self.unstable.remove(name),
         };
-        if report.is_none() && has_level {
+        if report.is_none() && watched.tracker().level() != HealthLevel::Starting {
+            let is_since_start = last_departure.is_none();
+            let since = if is_since_start { self.started_at } else { now };
             self.lost.entry(name.clone()).or_insert(Loss {
-                forget_at: now.after(WEEK),
-                is_shut_down: view.is_shut_down(),
+                forget_at: since.after(WEEK),
+                is_shut_down,
+                is_since_start,
             });
         }
-        if let (Some(announcement), None) = (&mut announcement, report) {
-            // The other problems may have ended unseen.
-            let unchanged = &mut announcement.unchanged;
-            unchanged.retain(|(problem, _)| *problem == Problem::ClusterLost);
-        }
-        let event = announcement.map(|announcement| event(&announcement, &view));
-        for departed in &mut watched.departed {
-            departed.is_new = false;
-        }
-        if let Some(at) = watched.tracker.next_deadline() {
+        if let Some(at) = watched.tracker().next_deadline() {
             watched.schedule(name, at, &mut self.checks);
         }
         event
@@ -312,95 +327,13 @@ impl ClusterHealth {
 
     fn remove(&mut self, name: &ClusterName) -> Option<Box<Watched>> {
         let watched = self.clusters.remove(name)?;
-        if let Some(at) = watched.check_at {
+        if let Some(at) = watched.check_at() {
             self.checks.remove(&(at, name.clone()));
         }
         self.lost.remove(name);
         self.unstable.remove(name);
-        self.is_unsaved |= watched.is_known;
+        self.is_unsaved |= watched.is_known();
         Some(watched)
-    }
-}
-
-impl Watched {
-    fn new(now: Time, open: Option<OpenProblems>) -> Self {
-        Self {
-            tracker: Tracker::new(now, open),
-            departed: Vec::new(),
-            check_at: None,
-            has_loss: false,
-            is_known: false,
-        }
-    }
-
-    fn note(&mut self, now: Time, event: &Event) {
-        match (&event.kind, event.node) {
-            (EventKind::QuorumReported { quorum }, _) => {
-                self.has_loss |= *quorum == Quorate::No.word();
-            }
-            (EventKind::ClusterAppeared { .. }, _) => {
-                let may_boot =
-                    self.tracker.is_ongoing(&Problem::ClusterLost) || self.departed.is_empty();
-                let grace = if may_boot { BOOT } else { RECONNECTING };
-                self.tracker.extend_grace(now.after(grace));
-            }
-            (EventKind::NodeConnected { .. }, Some(node)) => {
-                self.departed.retain(|one| one.node != node);
-                self.departed.shrink_to_fit();
-            }
-            (EventKind::NodeDisconnected { .. }, Some(node)) => {
-                if self.departed.len() == MAX_DEPARTED {
-                    self.departed.remove(0);
-                }
-                let is_silent = event.reason == Some(DisconnectReason::Silent.word());
-                self.departed.push(Departed {
-                    node,
-                    name: event.node_name.clone(),
-                    how: if is_silent {
-                        Departure::Silent
-                    } else {
-                        Departure::Unknown
-                    },
-                    at: now,
-                    is_new: true,
-                });
-            }
-            _ => {}
-        }
-    }
-
-    /// Plans a check, unless an earlier one is planned.
-    fn schedule(
-        &mut self,
-        name: &ClusterName,
-        at: Time,
-        checks: &mut BTreeSet<(Time, ClusterName)>,
-    ) {
-        if self.check_at.is_none_or(|planned| at < planned) {
-            if let Some(planned) = self.check_at.replace(at) {
-                checks.remove(&(planned, name.clone()));
-            }
-            checks.insert((at, name.clone()));
-        }
-    }
-
-    /// Returns the event that closes the open problems of a forgotten cluster. `None` if it has none.
-    fn last_event(&self, name: &ClusterName, why: &str) -> Option<Event> {
-        self.tracker.open_problems()?;
-        Some(Event {
-            cluster: Some(name.clone()),
-            change: Some(Change {
-                old: self.tracker.level().word(),
-                new: HealthLevel::Gone.word(),
-            }),
-            reason: Some("forgotten"),
-            summary: Some("no longer monitored".to_owned()),
-            text: Some(format!(
-                "{why}. This is not an all-clear: unless the cluster was retired, check its nodes now. Monitoring resumes when \
-                 a node connects"
-            )),
-            ..EventKind::HealthChanged.into()
-        })
     }
 }
 
@@ -420,9 +353,6 @@ const VERSION: u64 = 1;
 /// Time from an event of a cluster until its check.
 const DELAY: Millis = Millis(1_000);
 
-/// Time within which all nodes have reconnected after a short outage.
-const RECONNECTING: Millis = Millis(20_000);
-
 const SAVE_INTERVAL: Millis = Millis(2_000);
 
 /// Time for which a lost cluster is reported.
@@ -433,5 +363,3 @@ pub(super) const MAX_KNOWN: usize = 8192;
 
 /// Longest name of a stored or lost cluster, in bytes. A client can send much longer ones.
 const MAX_NAME: usize = 128;
-
-const MAX_DEPARTED: usize = 32;

@@ -1,22 +1,22 @@
 //! Turns an announcement into an event that says what happened, what it means now, and what to do.
 
-use super::problem::Problem;
-use super::tracker::{Announcement, Course};
+use super::entry::Course;
+use super::grammar::{Predicate, Subject, list, opening};
+use super::tracker::Announcement;
 use crate::base::{Change, is_unprintable};
-use crate::events::{Event, EventKind};
+use crate::events::{Alarm, Event, EventKind};
 use crate::report::checks::Finding;
 use crate::report::fix::by_hand;
-use crate::report::phrases;
-use crate::report::{Code, Condition, HealthLevel, HealthState};
+use crate::report::{Code, Condition, HealthLevel, HealthState, Problem};
 
 /// The words of a node or of the server. Each claims only what that host has observed.
 pub(super) trait Wording {
     /// Returns the subject of the sentences about a problem, such as `n1`.
-    fn subject(&self, problem: &Problem) -> String;
+    fn subject(&self, problem: &Problem) -> Subject;
     /// Returns the rest of the sentence, such as `stopped responding`.
-    fn predicate(&self, problem: &Problem, course: Course) -> String;
+    fn predicate(&self, problem: &Problem, course: Course) -> Predicate;
     /// Returns the rest of the sentence about a problem that has ended.
-    fn recovery(&self, problem: &Problem) -> String;
+    fn recovery(&self, problem: &Problem) -> Predicate;
     /// Returns what to do. `who` lists the subjects that have this problem.
     fn advice(&self, problem: &Problem, course: Course, who: &str) -> String;
     /// Returns what the open problems mean for the cluster.
@@ -28,8 +28,8 @@ pub(super) trait Wording {
 struct Statement<'a> {
     problem: &'a Problem,
     course: Course,
-    subjects: Vec<String>,
-    predicate: String,
+    subjects: Vec<Subject>,
+    predicate: Predicate,
 }
 
 impl Statement<'_> {
@@ -37,14 +37,28 @@ impl Statement<'_> {
         list(&self.subjects)
     }
 
+    fn headline(&self) -> String {
+        format!(
+            "{} {}",
+            self.who(),
+            self.predicate.short(self.subjects.len())
+        )
+    }
+
     fn text(&self) -> String {
-        let plurals = [("is ", "are "), ("has ", "have "), ("keeps ", "keep ")];
-        for (one, many) in plurals {
-            if let (Some(rest), 2..) = (self.predicate.strip_prefix(one), self.subjects.len()) {
-                return format!("{} {many}{rest}", self.who());
-            }
-        }
-        format!("{} {}", self.who(), self.predicate)
+        format!(
+            "{} {}",
+            self.who(),
+            self.predicate.full(self.subjects.len())
+        )
+    }
+
+    fn sentence(&self) -> String {
+        format!(
+            "{} {}",
+            opening(&self.subjects),
+            self.predicate.full(self.subjects.len())
+        )
     }
 
     fn advice(&self, wording: &impl Wording) -> String {
@@ -52,20 +66,10 @@ impl Statement<'_> {
     }
 }
 
-/// Joins names with "and". A long list is cut, because mail servers limit the length of a line.
-pub(super) fn list(names: &[String]) -> String {
-    match names {
-        [] => String::new(),
-        [only] => only.clone(),
-        [first, second, _, _, ..] => format!("{first}, {second} and {} others", names.len() - 2),
-        [some @ .., last] => format!("{} and {last}", some.join(", ")),
-    }
-}
-
 fn statements<'a>(
     problems: &'a [(Problem, Course)],
     wording: &impl Wording,
-    predicate: impl Fn(&Problem, Course) -> String,
+    predicate: impl Fn(&Problem, Course) -> Predicate,
 ) -> Vec<Statement<'a>> {
     let mut all: Vec<Statement<'a>> = Vec::new();
     for (problem, course) in problems {
@@ -90,14 +94,6 @@ fn alarms<'a>(problems: &'a [(Problem, Course)], wording: &impl Wording) -> Vec<
     })
 }
 
-/// Capitalises a sentence, unless it begins with a name.
-fn sentence(text: &str) -> String {
-    match text.strip_prefix("this arbiter ") {
-        Some(rest) => format!("This arbiter {rest}"),
-        None => phrases::sentence(text),
-    }
-}
-
 fn joined(statements: &[Statement<'_>]) -> String {
     let texts: Vec<String> = statements.iter().map(Statement::text).collect();
     texts.join("; ")
@@ -113,6 +109,11 @@ pub(super) fn event(announcement: &Announcement, wording: &impl Wording) -> Even
     } else {
         condition.cause
     };
+    let alarm = alarm(announcement, wording);
+    let reason = match alarm.open.first() {
+        Some((problem @ (Problem::ClientRejected | Problem::ClusterStopped), _)) => problem.word(),
+        Some(_) | None => cause.word(),
+    };
     let (kind, summary, text) = if (old, new) == (HealthLevel::Starting, HealthLevel::Ok) {
         (EventKind::HealthReported, None, condition.text)
     } else {
@@ -124,11 +125,42 @@ pub(super) fn event(announcement: &Announcement, wording: &impl Wording) -> Even
             old: old.word(),
             new: new.word(),
         }),
-        reason: Some(cause.word()),
+        reason: Some(reason),
+        alarm: Some(Box::new(alarm)),
         summary,
         // Parts of the text may come from the network.
         text: Some(text.replace(is_unprintable, " ")),
         ..kind.into()
+    }
+}
+
+fn alarm(announcement: &Announcement, wording: &impl Wording) -> Alarm {
+    let mut open = [&announcement.raised[..], &announcement.unchanged].concat();
+    open.sort_by(|(one, _), (other, _)| one.cmp(other));
+    let concerned = if open.is_empty() {
+        &announcement.cleared
+    } else {
+        &open
+    };
+    Alarm {
+        planned: !concerned.is_empty() && concerned.iter().all(|(problem, _)| problem.is_planned()),
+        level: announcement.level.new,
+        headline: alarms(&open, wording).first().map(Statement::headline),
+        open,
+    }
+}
+
+/// Returns the event that ends the alarms of a cluster which this host stops monitoring.
+pub(super) fn last_event(level: Change<HealthLevel>, reason: &'static str, text: String) -> Event {
+    Event {
+        change: Some(Change {
+            old: level.old.word(),
+            new: level.new.word(),
+        }),
+        reason: Some(reason),
+        summary: Some("no longer monitored".to_owned()),
+        text: Some(text),
+        ..EventKind::HealthChanged.into()
     }
 }
 
@@ -144,7 +176,7 @@ fn describe(
         wording.recovery(problem)
     });
     let news = raised.iter().chain(&cleared);
-    let mut sentences: Vec<String> = news.clone().map(|one| sentence(&one.text())).collect();
+    let mut sentences: Vec<String> = news.clone().map(Statement::sentence).collect();
     if let minutes @ 2.. = announcement.quiet_minutes {
         sentences.push(format!("The problem cleared {minutes} minutes ago, but this message was held back in case it returned"));
     }
@@ -158,10 +190,7 @@ fn describe(
         } else {
             condition.text
         });
-        if cleared
-            .iter()
-            .any(|one| !matches!(one.problem, Problem::NodeStopped(_)))
-        {
+        if cleared.iter().any(|one| !one.problem.is_planned()) {
             sentences.push(
                 "If this was not planned, look for the cause in the logs, and check your services"
                     .to_owned(),
@@ -172,15 +201,18 @@ fn describe(
     if !unchanged.is_empty() {
         sentences.push(format!("Still open: {}", joined(&unchanged)));
     }
-    sentences.push(sentence(&wording.consequence()));
+    sentences.push(wording.consequence());
     if open.any(|one| one.course == Course::Unstable) {
         sentences.push(UNSTABLE.to_owned());
     }
-    sentences.push(format!("Fix: {}", first.advice(wording)));
-    let headline = news.clone().next().unwrap_or(first).text();
-    // Details follow in parentheses.
-    let summary = headline.split(" (").next().unwrap_or_default();
-    (summary.to_owned(), sentences.join(". "))
+    // A rejection explains the other problems, even if they are more recent.
+    let cause = unchanged.iter().find(|one| {
+        *one.problem == Problem::ClientRejected
+            && matches!(first.problem, Problem::ClusterLost | Problem::NodeApart(_))
+    });
+    sentences.push(format!("Fix: {}", cause.unwrap_or(first).advice(wording)));
+    let summary = news.clone().next().unwrap_or(first).headline();
+    (summary, sentences.join(". "))
 }
 
 /// Returns the warning of `status` about unstable problems. `None` if there are none.
@@ -194,7 +226,8 @@ pub(super) fn unstable_finding<'a>(
     let statements = alarms(&problems, wording);
     let fix = by_hand(statements.first()?.advice(wording))
         .or("This warning clears after four minutes without a failure");
-    let text = sentence(&joined(&statements));
+    let sentences: Vec<String> = statements.iter().map(Statement::sentence).collect();
+    let text = sentences.join(". ");
     Some(Finding::warning(Code::Unstable, text, fix))
 }
 

@@ -1,14 +1,14 @@
 //! Health events of a node.
 
-use super::message::{event, unstable_finding};
+use super::message::{event, last_event, unstable_finding};
 use super::node_view::{Link, NodeView};
 use super::peers::Peers;
 use super::tracker::{OpenProblems, Tracker};
-use crate::base::{NodeId, StoredFault, Time, parse_stored};
+use crate::base::{Change, NodeId, ServerLoss, StoredFault, Time, parse_stored};
 use crate::client::{Notice, Reason};
 use crate::events::Event;
 use crate::report::checks::Finding;
-use crate::report::{DeviceReport, HealthLevel};
+use crate::report::{DeviceReport, Diagnosis, HealthLevel, Problem};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem::{replace, take};
@@ -22,6 +22,7 @@ pub struct NodeHealth {
     links: BTreeMap<String, Link>,
     was_quorate: bool,
     unstable: Option<Finding>,
+    shut_down: Vec<NodeId>,
     stored: NodeProblems,
     is_unsaved: bool,
 }
@@ -39,6 +40,11 @@ impl NodeProblems {
     pub fn from_text(text: &[u8]) -> Result<Self, StoredFault> {
         parse_stored(text, &[VERSION])
     }
+
+    /// Whether this node has stored the problems. A clone of a machine has the file of the original.
+    pub fn is_of(&self, cluster: &str, node: NodeId) -> bool {
+        self.cluster == cluster && self.node == node
+    }
 }
 
 const VERSION: u64 = 1;
@@ -52,6 +58,32 @@ impl NodeHealth {
     /// Returns the open problems, if they have changed since the last call.
     pub fn take_unsaved(&mut self) -> Option<NodeProblems> {
         take(&mut self.is_unsaved).then(|| self.stored.clone())
+    }
+
+    /// Returns the open problems. `None` before the first report.
+    pub fn stored(&self) -> Option<NodeProblems> {
+        self.tracker.is_some().then(|| self.stored.clone())
+    }
+
+    /// Returns the absent nodes that have shut down cleanly.
+    pub fn shut_down(&self) -> &[NodeId] {
+        &self.shut_down
+    }
+
+    /// Returns since when the node has had the same problems. `None` before the first report.
+    pub fn steady_since(&self) -> Option<Time> {
+        self.tracker.as_ref().map(Tracker::steady_since)
+    }
+
+    /// Forgets the open problems, because the device is being removed. Returns the event that says so.
+    pub(in crate::events) fn retire(&mut self) -> Event {
+        self.stored.open = None;
+        let level = Change {
+            old: self.level(),
+            new: HealthLevel::Ok,
+        };
+        let text = "The quorum device is being removed from this node, so its alarms are closed and no more will follow";
+        last_event(level, "removed", text.to_owned())
     }
 
     /// Returns the warning about problems that keep returning.
@@ -84,10 +116,15 @@ impl NodeHealth {
             },
             _ => return,
         };
-        let is_down = matches!(self.links.get(host), Some(Link::Lost(_)) | None);
-        if !(is_down && matches!(link, Link::Lost(_))) {
-            self.links.insert(host.to_owned(), link);
-        }
+        let link = match (self.links.get(host), link) {
+            (
+                Some(Link::Lost(ServerLoss::Closed)),
+                Link::Lost(ServerLoss::Unreachable | ServerLoss::ConnectTimeout),
+            ) => Link::Stopped,
+            (Some(Link::Lost(_) | Link::Stopped) | None, Link::Lost(_)) => return,
+            _ => link,
+        };
+        self.links.insert(host.to_owned(), link);
     }
 
     pub(in crate::events) const fn level(&self) -> HealthLevel {
@@ -103,23 +140,30 @@ impl NodeHealth {
 
     /// Handles the current report. Returns the event, if one is due.
     pub(in crate::events) fn update(&mut self, now: Time, report: &DeviceReport) -> Option<Event> {
-        let stored = &self.stored;
+        let (stored, is_first) = (&self.stored, self.tracker.is_none());
         let tracker = self.tracker.get_or_insert_with(|| {
-            // A clone of a machine has the file of the original.
-            let is_own = stored.cluster == report.cluster && stored.node == report.node;
+            let is_own = stored.is_of(&report.cluster, report.node);
             Tracker::new(now, if is_own { stored.open.clone() } else { None })
         });
         self.peers.set_absent(now, &report.absent());
         let view = NodeView {
             report,
+            diagnosis: Diagnosis::of(report, None),
             peers: &self.peers,
             links: &self.links,
             was_quorate: replace(&mut self.was_quorate, report.quorate),
         };
-        let announcement = tracker.update(now, &view.problems(now, tracker));
+        let problems = view.problems(now, tracker);
+        self.shut_down = problems
+            .iter()
+            .map(|(problem, _)| problem)
+            .filter(|problem| problem.is_planned())
+            .filter_map(Problem::node)
+            .collect();
+        let announcement = tracker.update(now, &problems);
         self.unstable = unstable_finding(tracker.unstable(now), &view);
         let open = tracker.open_problems();
-        if open != self.stored.open {
+        if is_first || open != self.stored.open {
             self.is_unsaved = true;
             self.stored = NodeProblems {
                 version: VERSION,

@@ -1,12 +1,14 @@
-//! The problems that a node observes, and their wording.
+//! The problems of a node's diagnosis in the light of how they began, and their wording in an alarm.
 
-use super::message::{NO_REBOOT, Wording, after_shutdown, list};
+use super::entry::Course;
+use super::grammar::{Predicate, Subject, has, is, keeps, list, opening, plain};
+use super::message::{NO_REBOOT, Wording, after_shutdown};
 use super::peers::Peers;
-use super::problem::{Departure, Problem, SETTLING, Urgency};
-use super::tracker::{Course, Tracker};
-use crate::base::{NodeId, ServerLoss, Time, Vote};
+use super::tracker::Tracker;
+use super::urgency::{Departure, SETTLING, Urgency};
+use crate::base::{NodeId, NodeState, ServerLoss, Time, Vote};
 use crate::report::{
-    ApartNode, BackingServer, Condition, DeviceReport, HealthState, node_condition, node_faults,
+    BackingServer, Condition, DeviceReport, Diagnosis, HealthState, Problem, node_condition,
 };
 use std::collections::BTreeMap;
 
@@ -17,10 +19,13 @@ pub(super) enum Link {
     /// This node has disconnected on purpose, for example to give a vote back.
     Left,
     Lost(ServerLoss),
+    /// The arbiter has closed the connection and does not accept a new one, as after a clean stop.
+    Stopped,
 }
 
 pub(super) struct NodeView<'a> {
     pub(super) report: &'a DeviceReport,
+    pub(super) diagnosis: Diagnosis<'a>,
     pub(super) peers: &'a Peers,
     pub(super) links: &'a BTreeMap<String, Link>,
     pub(super) was_quorate: bool,
@@ -29,29 +34,13 @@ pub(super) struct NodeView<'a> {
 impl NodeView<'_> {
     pub(super) fn problems(&self, now: Time, tracker: &Tracker) -> Vec<(Problem, Urgency)> {
         let report = self.report;
-        let mut problems: Vec<_> = node_faults(report)
-            .iter()
-            .map(|fault| (Problem::Fault(fault.state), Urgency::Routine))
+        let mut problems: Vec<_> = self
+            .diagnosis
+            .problems()
+            .into_iter()
+            .filter_map(|problem| self.assess(now, problem, tracker))
             .collect();
-        let servers = report.all_servers();
-        problems.extend(servers.iter().filter_map(|one| self.of_arbiter(one)));
-        let is_vote_explained = problems
-            .iter()
-            .any(|(problem, _)| matches!(problem, Problem::Fault(_)) || !report.reaches_arbiters());
-        if !report.quorate && self.was_quorate {
-            problems.push((Problem::NoQuorum, Urgency::Immediate));
-        } else if !report.quorate {
-            problems.push((Problem::NoQuorum, Urgency::Routine));
-        } else if report.cast.vote != Vote::Ack && !is_vote_explained {
-            problems.push((Problem::NoVote(report.node), Urgency::Aftermath));
-        }
-        for node in report.absent() {
-            problems.push(self.of_absent(node, tracker));
-        }
-        if report.joining.is_none() {
-            problems.extend(report.apart.iter().map(|one| self.of_apart(now, one)));
-        }
-        if !servers.iter().any(BackingServer::is_connected) {
+        if !report.all_servers().iter().any(BackingServer::is_connected) {
             // Only an arbiter can tell that another member has reconnected.
             let members = report.membership.iter().copied().map(Problem::NodeApart);
             let hidden = members.filter(|problem| tracker.is_ongoing(problem));
@@ -60,17 +49,39 @@ impl NodeView<'_> {
         problems
     }
 
-    fn of_arbiter(&self, server: &BackingServer) -> Option<(Problem, Urgency)> {
-        let is_needed = server.counts || !self.report.reaches_arbiters();
-        if server.is_connected() || !is_needed {
-            return None;
-        }
-        let urgency = match self.links.get(&server.host) {
+    /// Adds what a report cannot show: how a problem has begun. `None` if this node has caused it on purpose.
+    fn assess(&self, now: Time, problem: Problem, tracker: &Tracker) -> Option<(Problem, Urgency)> {
+        let urgency = match &problem {
+            Problem::NodeMissing(node) => return Some(self.of_absent(*node, tracker)),
+            Problem::ArbiterLost(host) => return self.of_arbiter(host),
+            Problem::NodeApart(node) => self.of_apart(now, *node),
+            Problem::NoQuorum if self.was_quorate => Urgency::Immediate,
+            Problem::NoVote(_) => Urgency::Aftermath,
+            Problem::NodeStopped(_) | Problem::ClusterStopped | Problem::Status(_) => {
+                Urgency::Orderly
+            }
+            Problem::NoQuorum
+            | Problem::Fault(_)
+            | Problem::ClusterLost
+            | Problem::ClientRejected => Urgency::Routine,
+        };
+        Some((problem, urgency))
+    }
+
+    fn of_arbiter(&self, host: &str) -> Option<(Problem, Urgency)> {
+        let report = self.report;
+        let urgency = match self.links.get(host) {
+            Some(Link::Left)
+                if report.quorate && report.cast.vote != Vote::Ack && report.joining.is_none() =>
+            {
+                return Some((Problem::NoVote(report.node), Urgency::Aftermath));
+            }
             Some(Link::Left) => return None,
-            Some(Link::Lost(_)) if server.vote != Vote::Ack => Urgency::Harmful,
+            Some(Link::Stopped) => Urgency::Orderly,
+            Some(Link::Lost(_)) if self.server(host)?.vote != Vote::Ack => Urgency::Harmful,
             Some(Link::Lost(_) | Link::UpSince(_)) | None => Urgency::Routine,
         };
-        Some((Problem::ArbiterLost(server.host.clone()), urgency))
+        Some((Problem::ArbiterLost(host.to_owned()), urgency))
     }
 
     fn of_absent(&self, node: NodeId, tracker: &Tracker) -> (Problem, Urgency) {
@@ -78,10 +89,10 @@ impl NodeView<'_> {
         // An outage of a few seconds can split the ring, which merges again before the arbiter decides.
         let is_decided = self.report.cast.vote == Vote::Ack || !self.report.quorate;
         match self.peers.departure(node) {
-            Departure::Clean => (stopped, Urgency::Routine),
+            Departure::Clean => (stopped, Urgency::Orderly),
             Departure::Silent if is_decided => (Problem::NodeMissing(node), Urgency::Suspect),
             // This daemon has restarted since.
-            Departure::Unknown if tracker.is_ongoing(&stopped) => (stopped, Urgency::Routine),
+            Departure::Unknown if tracker.is_ongoing(&stopped) => (stopped, Urgency::Orderly),
             Departure::Silent | Departure::Unknown => {
                 (Problem::NodeMissing(node), Urgency::Routine)
             }
@@ -89,19 +100,21 @@ impl NodeView<'_> {
     }
 
     /// A member has lost its link if neither its daemon nor the connection of this node has just started.
-    fn of_apart(&self, now: Time, apart: &ApartNode) -> (Problem, Urgency) {
-        let age = self.report.heading.at_ms.0.saturating_sub(apart.since_ms.0);
+    fn of_apart(&self, now: Time, node: NodeId) -> Urgency {
+        let apart = self.report.apart.iter().find(|one| one.node == node);
+        let age = apart.map_or(0, |one| {
+            self.report.heading.at_ms.0.saturating_sub(one.since_ms.0)
+        });
         let began = Time::from_millis(now.as_millis().saturating_sub(age));
         let is_older =
             |link: &Link| matches!(link, Link::UpSince(since) if since.after(SETTLING) <= began);
-        let is_failure =
-            self.links.values().any(is_older) && self.peers.is_established(apart.node, began);
-        let urgency = if is_failure {
+        if self.peers.has_ended(node) {
+            Urgency::Restarting
+        } else if self.links.values().any(is_older) && self.peers.is_established(node, began) {
             Urgency::Suspect
         } else {
             Urgency::Aftermath
-        };
-        (Problem::NodeApart(apart.node), urgency)
+        }
     }
 
     fn own_name(&self) -> String {
@@ -113,7 +126,7 @@ impl NodeView<'_> {
         list(
             &absent
                 .iter()
-                .map(|id| names.phrase(*id))
+                .map(|id| Subject::node(&names, *id))
                 .collect::<Vec<_>>(),
         )
     }
@@ -123,50 +136,74 @@ impl NodeView<'_> {
         servers.find(|server| server.host == host)
     }
 
-    fn arbiter_loss(&self, host: &str) -> String {
-        let failure = self.server(host).and_then(|one| one.link.last_failure);
-        let is_rejected = failure.is_some_and(|one| one.cause.is_some() || one.is_of_tls());
-        let detail = match self.links.get(host) {
-            _ if is_rejected => " (the arbiter answers, but the handshake fails)",
-            Some(Link::Lost(ServerLoss::Closed)) => {
-                " (it closed the connection, so it was probably stopped)"
+    fn is_rejected_by(&self, host: &str) -> bool {
+        self.server(host)
+            .is_some_and(|one| !one.is_connected() && one.rejects_node())
+    }
+
+    fn arbiter_loss(&self, host: &str) -> Predicate {
+        let loss = has(format!("no connection to {}", arbiter(host)));
+        match self.links.get(host) {
+            _ if self.is_rejected_by(host) => {
+                loss.with_detail("the arbiter answers, but the handshake fails")
             }
-            Some(Link::Lost(ServerLoss::Silent)) => " (it stopped responding)",
-            Some(_) | None => "",
-        };
-        format!("has no connection to {}{detail}", arbiter(host))
+            Some(Link::Lost(ServerLoss::Closed) | Link::Stopped) => {
+                loss.with_detail("it closed the connection, so it was probably stopped")
+            }
+            Some(Link::Lost(ServerLoss::Silent)) => loss.with_detail("no replies are arriving"),
+            Some(_) | None => loss,
+        }
     }
 
-    fn fault(&self, state: HealthState) -> String {
-        let faults = node_faults(self.report);
-        let found = faults.iter().find(|fault| fault.state == state);
-        let detail = found.map_or(String::new(), |one| format!(" ({})", one.finding.text));
-        format!("is in state {}{detail}", state.word())
+    fn fault(&self, state: HealthState) -> Predicate {
+        let fault = is(format!("in state {}", state.word()));
+        match self.diagnosis.describe(&Problem::Fault(state)) {
+            Some(finding) => fault.with_detail(finding.text),
+            None => fault,
+        }
     }
 
-    fn lasting(&self, problem: &Problem) -> String {
-        let predicate = match problem {
-            Problem::Fault(state) => return self.fault(*state),
-            Problem::ArbiterLost(host) => return self.arbiter_loss(host),
-            Problem::ClusterLost | Problem::NoQuorum => "has no quorum",
-            Problem::NodeMissing(_) if !self.report.quorate => "is unreachable from here",
+    /// Whether the quorum that votequorum last reported was that of a membership with nodes that are now absent.
+    fn is_quorum_outdated(&self) -> bool {
+        self.report.quorum_nodes.iter().any(|node| {
+            node.state == Some(NodeState::Member) && !self.report.membership.contains(&node.id)
+        })
+    }
+
+    /// Whether nodes are absent, and nothing shows that the fault is on their side.
+    fn may_be_isolated(&self) -> bool {
+        !self.have_others_stopped() && (self.diagnosis.is_cut_off() || self.is_quorum_outdated())
+    }
+
+    fn lasting(&self, problem: &Problem) -> Predicate {
+        match problem {
+            Problem::Fault(state) | Problem::Status(state) => self.fault(*state),
+            Problem::ArbiterLost(host) => self.arbiter_loss(host),
+            Problem::ClientRejected
+            | Problem::ClusterLost
+            | Problem::ClusterStopped
+            | Problem::NoQuorum => has("no quorum"),
+            Problem::NodeMissing(_) if !self.report.quorate || self.diagnosis.is_cut_off() => {
+                is("unreachable from here")
+            }
             Problem::NodeMissing(node) if self.peers.departure(*node) == Departure::Silent => {
-                "stopped responding (no shutdown was announced, so this may be a crash or a network split)"
+                plain("stopped", "responding").with_detail(
+                    "no shutdown was announced, so this may be a crash or a network split",
+                )
             }
-            Problem::NodeMissing(_) => "is down or cut off",
-            Problem::NodeStopped(_) => "shut down cleanly",
+            Problem::NodeMissing(_) => is("down or cut off"),
+            Problem::NodeStopped(_) => plain("shut", "down cleanly"),
             Problem::NodeApart(node) if self.peers.has_ended(*node) => {
-                "is in the cluster, but without a running corosync-qdevice"
+                is("in the cluster, but without a running corosync-qdevice")
             }
-            Problem::NodeApart(_) => "is in the cluster, but not connected to the arbiter",
-            Problem::NoVote(_) => "has no vote from the arbiter",
-        };
-        predicate.to_owned()
+            Problem::NodeApart(_) => is("in the cluster, but not connected to the arbiter"),
+            Problem::NoVote(_) => has("no vote from the arbiter"),
+        }
     }
 
     /// Whether the arbiter refuses this node its vote, while nodes that may be running are absent.
     fn has_lost_split(&self) -> bool {
-        !self.have_others_stopped() && node_condition(self.report).cause == HealthState::NotChosen
+        !self.have_others_stopped() && self.diagnosis.health().state == HealthState::NotChosen
     }
 
     fn have_others_stopped(&self) -> bool {
@@ -212,46 +249,54 @@ fn arbiter(host: &str) -> String {
 }
 
 impl Wording for NodeView<'_> {
-    fn subject(&self, problem: &Problem) -> String {
+    fn subject(&self, problem: &Problem) -> Subject {
         let node = problem.node().unwrap_or(self.report.node);
-        self.report.names().phrase(node)
+        Subject::node(&self.report.names(), node)
     }
 
-    fn predicate(&self, problem: &Problem, course: Course) -> String {
+    fn predicate(&self, problem: &Problem, course: Course) -> Predicate {
         match problem {
             _ if course == Course::Lasting => self.lasting(problem),
-            Problem::Fault(state) => format!("keeps returning to state {}", state.word()),
-            Problem::ArbiterLost(host) => {
-                format!("keeps losing the connection to {}", arbiter(host))
+            Problem::Fault(state) | Problem::Status(state) => {
+                keeps(format!("returning to state {}", state.word()))
             }
-            Problem::ClusterLost | Problem::NoQuorum => "keeps losing quorum".to_owned(),
-            Problem::NodeMissing(_) => "keeps dropping out of the cluster".to_owned(),
-            Problem::NodeStopped(_) => "keeps shutting down".to_owned(),
-            Problem::NodeApart(_) => "keeps losing the connection to the arbiter".to_owned(),
-            Problem::NoVote(_) => "keeps losing the vote of the arbiter".to_owned(),
+            Problem::ArbiterLost(host) => {
+                keeps(format!("losing the connection to {}", arbiter(host)))
+            }
+            Problem::ClientRejected
+            | Problem::ClusterLost
+            | Problem::ClusterStopped
+            | Problem::NoQuorum => keeps("losing quorum"),
+            Problem::NodeMissing(_) => keeps("dropping out of the cluster"),
+            Problem::NodeStopped(_) => keeps("shutting down"),
+            Problem::NodeApart(_) => keeps("losing the connection to the arbiter"),
+            Problem::NoVote(_) => keeps("losing the vote of the arbiter"),
         }
     }
 
-    fn recovery(&self, problem: &Problem) -> String {
+    fn recovery(&self, problem: &Problem) -> Predicate {
         let is_removed = |node| self.report.configured.iter().all(|one| one.id != node);
         match problem {
-            _ if problem.node().is_some_and(is_removed) => "is no longer configured".to_owned(),
-            Problem::Fault(state) => format!("is no longer in state {}", state.word()),
+            _ if problem.node().is_some_and(is_removed) => is("no longer configured"),
+            Problem::Fault(state) | Problem::Status(state) => {
+                is(format!("no longer in state {}", state.word()))
+            }
             Problem::ArbiterLost(host) => match self.server(host) {
                 Some(server) if server.is_connected() || server.counts => {
-                    format!("has reconnected to {}", arbiter(host))
+                    has(format!("reconnected to {}", arbiter(host)))
                 }
-                Some(_) | None => format!("no longer uses {}", arbiter(host)),
+                Some(_) | None => plain("no longer uses", arbiter(host)),
             },
-            Problem::ClusterLost | Problem::NoQuorum => "has quorum again".to_owned(),
+            Problem::ClientRejected
+            | Problem::ClusterLost
+            | Problem::ClusterStopped
+            | Problem::NoQuorum => has("quorum again"),
             Problem::NodeMissing(_) | Problem::NodeStopped(_) => {
-                "is reachable in the cluster again".to_owned()
+                is("reachable in the cluster again")
             }
-            Problem::NodeApart(_) => "is connected to the arbiter again".to_owned(),
-            Problem::NoVote(_) if self.report.cast.vote == Vote::Ack => {
-                "has the vote again".to_owned()
-            }
-            Problem::NoVote(_) => "still has no vote".to_owned(),
+            Problem::NodeApart(_) => is("connected to the arbiter again"),
+            Problem::NoVote(_) if self.report.cast.vote == Vote::Ack => has("the vote again"),
+            Problem::NoVote(_) => plain("still has", "no vote"),
         }
     }
 
@@ -261,9 +306,25 @@ impl Wording for NodeView<'_> {
             (Problem::NoVote(_), _) if !self.have_others_stopped() => format!(
                 "check the network between the nodes (corosync-cfgtool -s on each node shows its links). For details, {doctor}"
             ),
-            (Problem::Fault(_) | Problem::NoVote(_), _) => doctor,
+            (Problem::Fault(_) | Problem::Status(_) | Problem::NoVote(_), _) => doctor,
+            (Problem::ArbiterLost(host), _) if self.is_rejected_by(host) => format!(
+                "{doctor} to check the certificates, the clocks and the settings. {NO_REBOOT}"
+            ),
             _ if !self.report.quorate && course == Course::Lasting => self.advice_without_quorum(),
-            (Problem::ClusterLost | Problem::NoQuorum | Problem::NodeMissing(_), _) => {
+            _ if self.may_be_isolated() => format!(
+                "check the network connection of {} first, then the network between the nodes (corosync-cfgtool -s shows the links) \
+                 and the state of {}",
+                self.own_name(),
+                self.absent_names()
+            ),
+            (
+                Problem::ClientRejected
+                | Problem::ClusterLost
+                | Problem::ClusterStopped
+                | Problem::NoQuorum
+                | Problem::NodeMissing(_),
+                _,
+            ) => {
                 format!(
                     "check the state of {who}, and the network between the nodes (corosync-cfgtool -s shows the links)"
                 )
@@ -296,10 +357,14 @@ impl Wording for NodeView<'_> {
                 format!("{stops}, and it cannot tell whether they are running on {absent}")
             };
         }
+        let this_node = opening(&[Subject::node(&report.names(), report.node)]);
+        if self.is_quorum_outdated() {
+            return format!("{this_node} cannot tell yet whether it will keep its quorum");
+        }
         let holder = if absent.is_empty() {
             "The cluster"
         } else {
-            &own
+            &this_node
         };
         match self.critical_hosts() {
             Some(hosts) => format!("{holder} has quorum, but can lose it if {hosts} fails"),

@@ -3,7 +3,7 @@
 //! At a shutdown, `corosync-qdevice` ends while its node is still a member. The C program is not in the group, so the
 //! departure of its node stays unknown.
 
-use super::problem::{Departure, SETTLING};
+use super::urgency::{Departure, SETTLING};
 use crate::base::{Millis, NodeId, Time};
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -3,9 +3,10 @@
 //! A problem is *present* while the daemon observes it, and *open* from its announcement until its all-clear. A link that
 //! flaps causes five messages: the alarm, its all-clear, the second alarm, "unstable", and the final all-clear.
 
-use super::problem::{Problem, SETTLING, Urgency};
+use super::entry::{Course, Entry, PERIOD};
+use super::urgency::{SETTLING, Urgency};
 use crate::base::{Change, Millis, Time};
-use crate::report::HealthLevel;
+use crate::report::{HealthLevel, Problem};
 use serde::{Deserialize, Serialize};
 use std::mem::{replace, take};
 
@@ -18,34 +19,12 @@ pub(super) struct Tracker {
     /// Since when some unannounced problem has been present. One timer serves them all, so that problems that begin together
     /// share a message, and problems that alternate cannot delay it for ever.
     troubled_since: Option<Time>,
+    /// When a problem last began or ended.
+    changed_at: Time,
     /// End of the time that the machines get to boot. It ends early when no unannounced problem is left.
     grace_until: Time,
     /// Whether the last message came from an earlier process.
     has_restarted: bool,
-}
-
-#[derive(Debug, Clone)]
-struct Entry {
-    problem: Problem,
-    /// `None` while the problem is not present.
-    urgency: Option<Urgency>,
-    /// When the problem last began or ended.
-    changed_at: Time,
-    /// Times of the latest occurrences that count towards being unstable.
-    occurrences: Vec<Time>,
-    /// Whether the latest occurrence is one of them.
-    is_counted: bool,
-    is_unstable: bool,
-    /// How the last message has described the problem. `None` unless it is open.
-    announced: Option<Course>,
-}
-
-/// Course of an open problem.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub(super) enum Course {
-    Lasting,
-    Unstable,
 }
 
 /// Contents of one message.
@@ -66,6 +45,9 @@ pub(super) struct Announcement {
 pub(super) struct OpenProblems {
     level: HealthLevel,
     problems: Vec<(Problem, Course)>,
+    /// Problems that 4.0.0-rc.7 does not know. In the list above, they would make it reject the whole file after a rollback.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    newer_problems: Vec<(Problem, Course)>,
 }
 
 impl Tracker {
@@ -75,22 +57,25 @@ impl Tracker {
             level: HealthLevel::Starting,
             entries: Vec::new(),
             troubled_since: None,
+            changed_at: now,
             grace_until: now.after(BOOT),
             has_restarted: stored.is_some(),
         };
-        let Some(OpenProblems { level, problems }) = stored else {
+        let Some(stored) = stored else {
             return tracker;
         };
-        for (problem, course) in problems {
-            tracker.level = level;
+        for (problem, course) in stored.problems.into_iter().chain(stored.newer_problems) {
+            tracker.level = stored.level;
             if let Some(entry) = tracker.entry(now, &problem) {
-                entry.urgency = Some(Urgency::Routine);
-                entry.is_counted = true;
-                entry.is_unstable = course == Course::Unstable;
-                entry.announced = Some(course);
+                entry.restore(course);
             }
         }
         tracker
+    }
+
+    /// Returns since when the same problems have been present.
+    pub(super) const fn steady_since(&self) -> Time {
+        self.changed_at
     }
 
     /// Returns the level of the last announcement.
@@ -100,13 +85,28 @@ impl Tracker {
 
     /// Returns `None` if no problem is open.
     pub(super) fn open_problems(&self) -> Option<OpenProblems> {
-        let problems: Vec<_> = self
+        if !self.entries.iter().any(Entry::is_open) {
+            return None;
+        }
+        let (newer_problems, problems) = self
             .entries
             .iter()
-            .filter_map(|entry| Some((entry.problem.clone(), entry.announced?)))
-            .collect();
-        let level = self.level;
-        (!problems.is_empty()).then_some(OpenProblems { level, problems })
+            .filter_map(|entry| Some((entry.problem().clone(), entry.announced()?)))
+            .partition(|(problem, _)| {
+                matches!(problem, Problem::ClientRejected | Problem::ClusterStopped)
+            });
+        Some(OpenProblems {
+            level: self.level,
+            problems,
+            newer_problems,
+        })
+    }
+
+    /// Whether a problem has been announced, and its all-clear has not.
+    pub(super) fn is_open(&self, problem: &Problem) -> bool {
+        self.entries
+            .iter()
+            .any(|entry| entry.is_open() && entry.problem() == problem)
     }
 
     /// Returns the open problems that were present at the last update.
@@ -114,17 +114,11 @@ impl Tracker {
         self.entries
             .iter()
             .filter(|entry| entry.is_open() && entry.is_present())
-            .map(|entry| &entry.problem)
+            .map(Entry::problem)
     }
 
     pub(super) fn is_ongoing(&self, problem: &Problem) -> bool {
         self.ongoing().any(|ongoing| ongoing == problem)
-    }
-
-    /// Whether a problem was present at the last update, open or not.
-    pub(super) fn is_present(&self, problem: &Problem) -> bool {
-        let mut present = self.entries.iter().filter(|entry| entry.is_present());
-        present.any(|entry| entry.problem == *problem)
     }
 
     /// Returns the problems that keep returning, whether or not they are present.
@@ -132,7 +126,7 @@ impl Tracker {
         self.entries
             .iter()
             .filter(move |entry| entry.course(now) == Course::Unstable)
-            .map(|entry| &entry.problem)
+            .map(Entry::problem)
     }
 
     /// Delays new problems until `end`, because machines are booting or reconnecting.
@@ -164,7 +158,7 @@ impl Tracker {
             self.troubled_since = None;
             self.grace_until = self.grace_until.min(now);
         }
-        let is_first_ok = self.level == HealthLevel::Starting && present.is_empty();
+        let is_first_ok = self.level == HealthLevel::Starting && self.troubled_since.is_none();
         let is_due = self.message_due_at().is_some_and(|at| at <= now);
         let announcement = if is_newly_unstable || is_first_ok || is_due {
             self.announce(now)
@@ -183,7 +177,10 @@ impl Tracker {
             self.entry(now, problem);
         }
         for entry in &mut self.entries {
-            let found = present.iter().find(|(one, _)| *one == entry.problem);
+            let found = present.iter().find(|(one, _)| one == entry.problem());
+            if entry.is_present() != found.is_some() {
+                self.changed_at = now;
+            }
             entry.observe(now, found.map(|(_, urgency)| *urgency));
             if entry
                 .counts_at(self.grace_until)
@@ -198,7 +195,7 @@ impl Tracker {
     fn entry(&mut self, now: Time, problem: &Problem) -> Option<&mut Entry> {
         let found = self
             .entries
-            .binary_search_by(|one| one.problem.cmp(problem));
+            .binary_search_by(|one| one.problem().cmp(problem));
         let index = match found {
             Ok(index) => index,
             Err(_) if self.entries.len() >= MAX_ENTRIES && problem.node().is_some() => return None,
@@ -215,23 +212,21 @@ impl Tracker {
         let Some(found) = self
             .entries
             .iter()
-            .find(|entry| !entry.is_unstable && self.is_too_frequent(entry))
+            .find(|entry| !entry.is_unstable() && self.is_too_frequent(entry))
         else {
             return false;
         };
-        let (problem, at) = (found.problem.clone(), found.changed_at);
+        let (problem, at) = (found.problem().clone(), found.changed_at());
         let is_known = self.entries.iter().any(|entry| {
-            entry.announced == Some(Course::Unstable) && entry.problem.covers(&problem)
+            entry.announced() == Some(Course::Unstable) && entry.problem().covers(&problem)
         });
         for entry in &mut self.entries {
-            let is_uncounted = entry.is_present() && !entry.is_counted;
-            let is_repeated = entry.occurrences.len() + usize::from(is_uncounted) > 1;
-            if is_known && entry.problem == problem {
-                entry.is_unstable = true;
-                entry.announced = Some(Course::Unstable);
-            } else if !is_known && is_repeated && at < entry.changed_at.after(PERIOD) {
+            if is_known && *entry.problem() == problem {
+                entry.mark_unstable();
+                entry.announce(Course::Unstable);
+            } else if !is_known && entry.is_repeated() && at < entry.changed_at().after(PERIOD) {
                 // One bad link causes several problems, which would otherwise reach the limit one by one.
-                entry.is_unstable = true;
+                entry.mark_unstable();
             }
         }
         // Several problems can reach the limit at once.
@@ -241,11 +236,9 @@ impl Tracker {
     /// A rapidly repeated sequence of alarms would exceed six messages. Its later steps are therefore delayed, except for the loss of
     /// the quorum, which cannot wait and is called unstable at once.
     fn is_too_frequent(&self, entry: &Entry) -> bool {
-        let is_urgent = entry.urgency == Some(Urgency::Immediate) && !entry.is_open();
-        let is_rapid =
-            matches!(entry.occurrences[..], [last, before, ..] if last <= before.after(PERIOD));
-        entry.occurrences.len() > RETURNS
-            || is_urgent && is_rapid && self.repeats_known_sequence(entry)
+        let is_urgent = entry.urgency() == Some(Urgency::Immediate) && !entry.is_open();
+        entry.has_reached_limit()
+            || is_urgent && entry.has_returned_quickly() && self.repeats_known_sequence(entry)
     }
 
     fn message_due_at(&self) -> Option<Time> {
@@ -257,10 +250,11 @@ impl Tracker {
     }
 
     fn alarm_due_at(&self, entry: &Entry) -> Option<Time> {
-        let urgency = entry.urgency?;
-        match entry.announced {
+        let urgency = entry.urgency()?;
+        match entry.announced() {
             Some(Course::Lasting) => None,
-            Some(Course::Unstable) => Some(entry.changed_at.after(PERIOD)),
+            None if !entry.raises_alarm() => None,
+            Some(Course::Unstable) => Some(entry.changed_at().after(PERIOD)),
             None if urgency == Urgency::Immediate => self.troubled_since,
             None if self.repeats_known_sequence(entry) => Some(self.troubled_since?.after(PERIOD)),
             None => {
@@ -274,7 +268,7 @@ impl Tracker {
     /// off the arbiter and then the cluster.
     fn repeats_known_sequence(&self, entry: &Entry) -> bool {
         let is_its_start = |other: &Entry| {
-            let overlaps = other.is_present() || entry.changed_at <= other.changed_at;
+            let overlaps = other.is_present() || entry.changed_at() <= other.changed_at();
             other.is_open() && other.has_returned() && overlaps
         };
         entry.has_returned() && self.entries.iter().any(is_its_start)
@@ -285,7 +279,7 @@ impl Tracker {
     /// It waits for unannounced problems too, both present ones and those that are likely to return.
     fn all_clear_due_at(&self, course: Course) -> Option<Time> {
         let ended = self.entries.iter().filter(|entry| {
-            !entry.is_present() && entry.is_unstable == (course == Course::Unstable)
+            !entry.is_present() && entry.is_unstable() == (course == Course::Unstable)
         });
         if self.troubled_since.is_some() || !ended.clone().any(Entry::is_open) {
             return None;
@@ -297,8 +291,8 @@ impl Tracker {
             SETTLING
         };
         ended
-            .filter(|entry| entry.is_open() || entry.has_returned() && entry.is_counted)
-            .map(|entry| entry.quiet_at().max(entry.changed_at.after(least)))
+            .filter(|entry| entry.is_open() || entry.is_likely_to_return())
+            .map(|entry| entry.quiet_at().max(entry.changed_at().after(least)))
             .max()
     }
 
@@ -311,23 +305,23 @@ impl Tracker {
             .troubled_since
             .take()
             .is_some_and(|at| now < at.after(patience));
-        for entry in &mut self.entries {
+        for entry in self.entries.iter_mut().filter(|entry| entry.raises_alarm()) {
             if is_early && entry.is_expected() {
                 self.troubled_since = Some(now);
                 continue;
             }
-            let problem = entry.problem.clone();
+            let problem = entry.problem().clone();
             if entry.is_present() {
                 entry.count(now);
                 level = level.max(problem.level());
-            } else if entry.is_unstable && now < entry.quiet_at() {
+            } else if entry.is_unstable() && now < entry.quiet_at() {
                 level = level.max(HealthLevel::Degraded);
             } else {
                 cleared.extend(entry.close().map(|course| (problem, course)));
                 continue;
             }
             let course = entry.course(now);
-            if entry.announced.replace(course) == Some(course) {
+            if entry.announce(course) == Some(course) {
                 unchanged.push((problem, course));
             } else {
                 raised.push((problem, course));
@@ -335,7 +329,7 @@ impl Tracker {
         }
         // A node that was without its arbiter and is now dead has not recovered.
         let present = self.entries.iter().filter(|entry| entry.is_present());
-        cleared.retain(|(problem, _)| !present.clone().any(|one| one.problem.covers(problem)));
+        cleared.retain(|(problem, _)| !present.clone().any(|one| one.problem().covers(problem)));
         let level = Change {
             old: replace(&mut self.level, level),
             new: level,
@@ -344,8 +338,12 @@ impl Tracker {
         let ended_at = self
             .entries
             .iter()
-            .filter(|entry| cleared.iter().any(|(problem, _)| *problem == entry.problem))
-            .map(|entry| entry.changed_at)
+            .filter(|entry| {
+                cleared
+                    .iter()
+                    .any(|(problem, _)| problem == entry.problem())
+            })
+            .map(Entry::changed_at)
             .max();
         is_news.then(|| Announcement {
             quiet_minutes: ended_at.map_or(0, |at| now.since(at) / 60_000),
@@ -358,117 +356,8 @@ impl Tracker {
     }
 }
 
-impl Entry {
-    const fn new(now: Time, problem: Problem) -> Self {
-        Self {
-            problem,
-            urgency: None,
-            changed_at: now,
-            occurrences: Vec::new(),
-            is_counted: false,
-            is_unstable: false,
-            announced: None,
-        }
-    }
-
-    const fn is_present(&self) -> bool {
-        self.urgency.is_some()
-    }
-
-    const fn is_open(&self) -> bool {
-        self.announced.is_some()
-    }
-
-    const fn is_unannounced(&self) -> bool {
-        self.is_present() && !self.is_open()
-    }
-
-    /// Whether the problem is likely to end by itself, so that it should not join the message about another one.
-    fn is_expected(&self) -> bool {
-        self.urgency == Some(Urgency::Aftermath) && !self.is_open() && !self.is_unstable
-    }
-
-    fn has_returned(&self) -> bool {
-        self.occurrences.len() > 1
-    }
-
-    fn course(&self, now: Time) -> Course {
-        let has_stayed = self.is_present() && self.changed_at.after(PERIOD) <= now;
-        if self.is_unstable && !has_stayed {
-            Course::Unstable
-        } else {
-            Course::Lasting
-        }
-    }
-
-    fn observe(&mut self, now: Time, urgency: Option<Urgency>) {
-        if self.is_present() != urgency.is_some() {
-            self.occurrences.retain(|at| now < at.after(WINDOW));
-            // The repair of a long outage needs no proof of stability.
-            self.is_unstable &= now < self.changed_at.after(WINDOW);
-            self.is_counted &= urgency.is_none();
-            self.changed_at = now;
-        }
-        self.urgency = urgency;
-    }
-
-    /// Returns when the present occurrence begins to count. During a boot, only one that has cost a vote does.
-    fn counts_at(&self, grace_until: Time) -> Option<Time> {
-        match self.urgency?.counted_after() {
-            _ if self.is_counted => None,
-            Millis(0) => Some(self.changed_at),
-            delay => Some(self.changed_at.after(delay).max(grace_until)),
-        }
-    }
-
-    fn count(&mut self, now: Time) {
-        if !replace(&mut self.is_counted, true) {
-            self.occurrences.insert(0, now);
-            self.occurrences.truncate(RETURNS + 1);
-        }
-    }
-
-    /// Returns when a problem that has ended has stayed away for long enough.
-    fn quiet_at(&self) -> Time {
-        self.changed_at.after(if self.is_unstable {
-            QUIET
-        } else if self.has_returned() {
-            PERIOD
-        } else {
-            SETTLING
-        })
-    }
-
-    /// Returns how the problem was announced, if it was open.
-    fn close(&mut self) -> Option<Course> {
-        self.is_unstable = false;
-        // One more return within the window makes it unstable again.
-        self.occurrences.truncate(RETURNS);
-        self.announced.take()
-    }
-
-    /// Returns when the entry is no longer needed.
-    fn expires_at(&self) -> Option<Time> {
-        if self.is_present() || self.is_open() {
-            return None;
-        }
-        let latest = self.occurrences.first();
-        Some(latest.map_or(self.changed_at, |at| at.after(WINDOW)))
-    }
-}
-
 /// Time that the machines of a cluster get to boot, after the first one has done so.
 pub(super) const BOOT: Millis = Millis(120_000);
-
-/// Number of returns within [`WINDOW`] that make a problem unstable. In the drill, a node misses its peer twice.
-const RETURNS: usize = 3;
-const WINDOW: Millis = Millis(600_000);
-
-/// Longest period of a flapping link. A problem that has returned must stay, or stay away, for this long to be news again.
-const PERIOD: Millis = Millis(120_000);
-
-/// Time for which an unstable problem must stay away. It is shorter than the `wait --safe 300` of the guides.
-const QUIET: Millis = Millis(240_000);
 
 /// Limit for the problems of nodes, because a client can report any node ids.
 const MAX_ENTRIES: usize = 96;

@@ -98,6 +98,7 @@ pub fn signal(record: &Record) -> Option<(&'static str, Structure<'static>)> {
         | EventKind::ConfigurationReported { .. }
         | EventKind::QuorumReported { .. }
         | EventKind::HealthReported
+        | EventKind::UnplannedRestart
         | EventKind::HookTest => return None,
     };
     let last = [record.sequence.into(), Value::Dict(details.into())];

@@ -1,7 +1,7 @@
 use crate::base::shell_word;
 use std::fmt;
-use std::fs::{self, Metadata};
-use std::io;
+use std::fs::{self, File, Metadata};
+use std::io::{self, Read as _};
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
@@ -70,6 +70,16 @@ pub(super) fn hooks(path: &Path, owner: u32) -> Found {
         found.hooks.truncate(MAX_HOOKS);
     }
     found
+}
+
+/// Whether the first 1024 bytes of a hook contain this line. Those of an unreadable hook do not.
+pub(super) fn has_line(hook: &Path, wanted: &str) -> bool {
+    let mut head = Vec::new();
+    let read = File::open(hook).and_then(|file| file.take(1024).read_to_end(&mut head));
+    read.is_ok()
+        && head
+            .split(|byte| *byte == b'\n')
+            .any(|line| line.trim_ascii() == wanted.as_bytes())
 }
 
 /// Returns `qdevice-hooks.d` for `qdevice/hooks.d`. Hooks there run too, and `pvecm qdevice remove` does not delete them.

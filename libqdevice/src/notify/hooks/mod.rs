@@ -2,17 +2,18 @@
 //!
 //! A thread runs the hooks for one event at a time, so they see the events in order. Each hook has a time
 //! limit. If hooks are too slow, the oldest events are skipped, and the log says how many.
-//! A hook that asks for retries runs independently of the others: see `retry`.
+//! A hook that asks for retries runs independently of the others, and so does the mail hook: see `retry` and `mail`.
 
 mod backlog;
 mod find;
+mod mail;
 mod results;
 mod retry;
 mod run;
 
 use super::Records;
 use crate::base::{Facts, Level, Repeats};
-use crate::events::{EventKind, Record, Source};
+use crate::events::{Delivery, EventKind, Outbox, Record, Source};
 use crate::io::clock;
 use crate::io::ipc_server::{Question, Then};
 use crate::io::log::{tell, tell_of};
@@ -21,14 +22,14 @@ use crate::report::HooksReport;
 pub use find::{Found, Refusal, lasting_directory};
 use nix::unistd::{User, geteuid};
 use retry::Queue;
-use run::{Mode, Runner};
+use run::{Input, Mode, Runner};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::thread;
 use std::time::Duration;
-use tokio::sync::{mpsc, watch};
+use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::JoinSet;
 
 /// Hook settings.
@@ -52,9 +53,32 @@ pub fn installed(path: &Path) -> Found {
 pub struct HookControl {
     report: watch::Receiver<HooksReport>,
     tests: mpsc::Sender<(Source, Question)>,
+    mails: mpsc::Sender<mail::Job>,
+    /// The result of the mail that is on its way.
+    delivery: Option<oneshot::Receiver<Delivery>>,
 }
 
 impl HookControl {
+    /// Starts to send the mail that is due, if there is one.
+    pub fn send_mail(&mut self, source: Source, outbox: &mut Outbox) {
+        if let Some(mail) = outbox.poll(clock::now()) {
+            let (answer, delivery) = oneshot::channel();
+            // If hooks are disabled, this drops `answer`.
+            let _ = self.mails.try_send((Input::of_mail(source, mail), answer));
+            self.delivery = Some(delivery);
+        }
+    }
+
+    /// Waits for the result of a mail. Never completes if none is on its way. Cancel safe.
+    pub async fn delivery(&mut self) -> Delivery {
+        let Some(result) = &mut self.delivery else {
+            return std::future::pending().await;
+        };
+        let delivery = result.await.unwrap_or(Delivery::Disabled);
+        self.delivery = None;
+        delivery
+    }
+
     /// Answers the request `json hooks`.
     pub fn report(&self, question: Question) {
         question.answer(Reply::json(&*self.report.borrow()), Then::Close);
@@ -81,12 +105,18 @@ pub fn start(options: HookOptions, records: Records) -> HookControl {
         ..HooksReport::default()
     });
     let (tests, requests) = mpsc::channel(1);
+    let (mails, jobs) = mpsc::channel(1);
     if !options.path.as_os_str().is_empty() {
-        if let Err(error) = start_thread(options, records, results, requests) {
+        if let Err(error) = start_thread(options, records, results, requests, jobs) {
             tell!(Error, "Can't start event hooks: {error}");
         }
     }
-    HookControl { report, tests }
+    HookControl {
+        report,
+        tests,
+        mails,
+        delivery: None,
+    }
 }
 
 /// Starts the thread that runs the hooks. The thread ends when the event feed is closed.
@@ -95,6 +125,7 @@ fn start_thread(
     records: Records,
     results: watch::Sender<HooksReport>,
     tests: mpsc::Receiver<(Source, Question)>,
+    mails: mpsc::Receiver<mail::Job>,
 ) -> io::Result<()> {
     let hooks = Hooks {
         runner: Runner::new(account(&options.user)?, options.patience),
@@ -108,6 +139,13 @@ fn start_thread(
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()?;
+    runtime.spawn(mail::serve(
+        hooks.path.clone(),
+        hooks.owner,
+        hooks.runner,
+        hooks.results.clone(),
+        mails,
+    ));
     thread::Builder::new()
         .name("hooks".to_owned())
         .spawn(move || runtime.block_on(hooks.serve(records, tests)))?;
@@ -175,7 +213,7 @@ impl Hooks {
             clock::wall_millis(),
             EventKind::HookTest.into(),
         ));
-        let (retried, ordinary) = self.find();
+        let (retried, ordinary) = by_retries(self.find());
         self.run(ordinary, &test).await;
         let (runner, results) = (self.runner, self.results.clone());
         self.test.spawn(async move {
@@ -198,12 +236,16 @@ impl Hooks {
             );
         }
         for record in events.iter().filter(|one| one.event.kind.runs_hooks()) {
-            let (retried, ordinary) = self.find();
-            if retried.is_empty() && ordinary.is_empty() {
+            let mut hooks = self.find();
+            if let Some(index) = mail::position(&hooks) {
+                hooks.remove(index);
+            }
+            if hooks.is_empty() {
                 // The directory is not searched again for each of the events that arrive together.
                 records.pause_hooks();
                 break;
             }
+            let (retried, ordinary) = by_retries(hooks);
             for hook in retried {
                 let start = |hook: &PathBuf| {
                     Queue::start(hook.clone(), self.owner, self.runner, self.results.clone())
@@ -217,8 +259,8 @@ impl Hooks {
         }
     }
 
-    /// Returns the hooks that ask for retries, and the ordinary ones. Forgets those that were removed.
-    fn find(&mut self) -> (Vec<PathBuf>, Vec<PathBuf>) {
+    /// Returns the hooks, and forgets those that were removed.
+    fn find(&mut self) -> Vec<PathBuf> {
         let found = find::hooks(&self.path, self.owner);
         let refused = found.refused.iter().map(ToString::to_string);
         self.log_once(Level::Error, refused.collect());
@@ -226,10 +268,7 @@ impl Hooks {
         self.queues.retain(|hook, _| found.hooks.contains(hook));
         self.results
             .send_modify(|report| results::retain(report, &found.hooks));
-        found
-            .hooks
-            .into_iter()
-            .partition(|hook| retry::is_wanted_by(hook))
+        found.hooks
     }
 
     async fn run(&self, hooks: Vec<PathBuf>, record: &Arc<Record>) {
@@ -245,6 +284,13 @@ impl Hooks {
             }
         }
     }
+}
+
+/// Returns the hooks that ask for retries, and the ordinary ones.
+fn by_retries(hooks: Vec<PathBuf>) -> (Vec<PathBuf>, Vec<PathBuf>) {
+    hooks
+        .into_iter()
+        .partition(|hook| retry::is_wanted_by(hook))
 }
 
 /// Required owner of the hooks: root.

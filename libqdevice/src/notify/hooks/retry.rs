@@ -1,7 +1,7 @@
 //! Hooks that ask for retries. Each has its own task and queue, so no other hook waits for it.
 
 use super::backlog::Backlog;
-use super::run::{Mode, Outcome, Runner};
+use super::run::{Input, Mode, Outcome, Runner};
 use super::{find, results};
 use crate::base::{Facts, Level, Repeats};
 use crate::events::Record;
@@ -9,8 +9,6 @@ use crate::io::clock;
 use crate::io::log::tell_of;
 use crate::notify::Feed;
 use crate::report::HooksReport;
-use std::fs::File;
-use std::io::Read as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,10 +20,7 @@ use tokio::time::{Instant, sleep_until};
 ///
 /// An exit status alone cannot ask for them: older hooks pass on that of `sendmail` or `curl`, and expect to run only once.
 pub(super) fn is_wanted_by(hook: &Path) -> bool {
-    let mut head = Vec::new();
-    let read = File::open(hook).and_then(|file| file.take(1024).read_to_end(&mut head));
-    let mut lines = head.split(|byte| *byte == b'\n');
-    read.is_ok() && lines.any(|line| line.trim_ascii() == b"# corosync-hook: retry")
+    find::has_line(hook, "# corosync-hook: retry")
 }
 
 /// Queue of one hook. Its task ends when this is dropped.
@@ -108,7 +103,7 @@ impl Worker {
     async fn retry(&mut self) {
         while let Some(record) = self.backlog.oldest() {
             match self.attempt(&record).await {
-                Outcome::Final => self.backlog.remove_oldest(),
+                Outcome::Done | Outcome::Failed => self.backlog.remove_oldest(),
                 Outcome::TryAgain => return self.schedule_retry(),
             }
         }
@@ -121,9 +116,10 @@ impl Worker {
     async fn attempt(&self, record: &Record) -> Outcome {
         // The administrator may have disabled or replaced the hook while the event waited.
         if find::hooks(&self.hook, self.owner).hooks.is_empty() || !is_wanted_by(&self.hook) {
-            return Outcome::Final;
+            return Outcome::Done;
         }
-        let (run, outcome) = self.runner.run_one(&self.hook, record, Mode::Retried).await;
+        let input = Input::of_event(record, Mode::Retried);
+        let (run, outcome) = self.runner.run_one(&self.hook, &input, Mode::Retried).await;
         self.results
             .send_modify(|report| results::store(report, [(self.hook.clone(), run)]));
         outcome

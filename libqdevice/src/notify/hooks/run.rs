@@ -1,5 +1,5 @@
 use crate::base::{Facts, Level, Repeats};
-use crate::events::Record;
+use crate::events::{Mail, Record, Source};
 use crate::io::clock;
 use crate::io::log::tell_of;
 use crate::io::watched::WatchedChild;
@@ -26,11 +26,43 @@ pub(super) enum Mode {
     Test,
 }
 
-/// Whether a hook must get an event again.
+/// The result of a hook.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Outcome {
-    Final,
+    Done,
+    Failed,
     TryAgain,
+}
+
+/// The arguments and the environment of a hook.
+#[derive(Debug)]
+pub(super) struct Input {
+    event: String,
+    source: Source,
+    /// Names without the prefix `COROSYNC_EVENT`, and values.
+    variables: Vec<(&'static str, String)>,
+}
+
+impl Input {
+    pub(super) fn of_event(record: &Record, mode: Mode) -> Self {
+        Self {
+            event: record.event.kind.name(),
+            source: record.source,
+            variables: environment(record, mode),
+        }
+    }
+
+    pub(super) fn of_mail(source: Source, mail: Mail) -> Self {
+        Self {
+            event: "mail".to_owned(),
+            source,
+            variables: vec![
+                ("_SUMMARY", mail.subject),
+                ("_TEXT", mail.text),
+                ("_JSON", mail.records.join("\n")),
+            ],
+        }
+    }
 }
 
 /// Runs hooks and waits for them.
@@ -57,7 +89,9 @@ impl Runner {
         for hook in hooks {
             let record = Arc::clone(record);
             running.spawn(async move {
-                let (run, _) = self.run_one(&hook, &record, mode).await;
+                let (run, _) = self
+                    .run_one(&hook, &Input::of_event(&record, mode), mode)
+                    .await;
                 (hook, run)
             });
         }
@@ -67,30 +101,30 @@ impl Runner {
     pub(super) async fn run_one(
         self,
         hook: &Path,
-        record: &Record,
+        input: &Input,
         mode: Mode,
     ) -> (HookRun, Outcome) {
         let patience = match mode {
             Mode::Once => self.patience,
             Mode::Retried | Mode::Test => self.patience.saturating_mul(RETRY_PATIENCE_FACTOR),
         };
-        let mut command = self.command(hook, record);
+        let mut command = self.command(hook, input);
         if mode == Mode::Test {
             command.stdout(Stdio::piped());
         }
         let mut stdout = None;
         let ended = execute(command, patience, &mut stdout).await;
-        let is_temporary = match &ended {
-            Ok(Ended::Exited(status)) => status.code() == Some(EX_TEMPFAIL),
-            Ok(Ended::TimedOut) | Err(_) => true,
+        let status = match &ended {
+            Ok(Ended::Exited(status)) => status.code(),
+            Ok(Ended::TimedOut) | Err(_) => Some(EX_TEMPFAIL),
         };
-        let outcome = if mode == Mode::Retried && is_temporary {
-            Outcome::TryAgain
-        } else {
-            Outcome::Final
+        let outcome = match status {
+            Some(0 | EX_CONFIG) => Outcome::Done,
+            Some(EX_TEMPFAIL) if mode == Mode::Retried => Outcome::TryAgain,
+            Some(_) | None => Outcome::Failed,
         };
         let run = HookRun {
-            event: record.event.kind.name(),
+            event: input.event.clone(),
             ended_at_ms: clock::wall_moment(clock::now()),
             error: log_result(&hook.display().to_string(), ended, patience, outcome),
             output: stdout.and_then(read_output),
@@ -99,11 +133,10 @@ impl Runner {
     }
 
     /// Builds the command. Hooks inherit nothing from the daemon's environment.
-    fn command(&self, hook: &Path, record: &Record) -> Command {
-        let event = &record.event;
+    fn command(&self, hook: &Path, input: &Input) -> Command {
         let mut command = Command::new(hook);
         command
-            .args([&event.kind.name(), record.source.as_str()])
+            .args([&input.event, input.source.as_str()])
             .current_dir("/")
             .env_clear()
             .env(
@@ -111,10 +144,12 @@ impl Runner {
                 "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin",
             )
             .env("LANG", "C.UTF-8")
+            .env("COROSYNC_EVENT", &input.event)
+            .env("COROSYNC_EVENT_SOURCE", input.source.as_str())
             .stdin(Stdio::null())
             .stdout(Stdio::null())
             .stderr(Stdio::null());
-        for (name, value) in environment(record) {
+        for (name, value) in &input.variables {
             command.env(format!("COROSYNC_EVENT{name}"), value);
         }
         if let Some((user, group)) = self.account {
@@ -128,12 +163,15 @@ impl Runner {
 /// Returns the environment variables of an event, without the prefix `COROSYNC_EVENT`.
 ///
 /// Variables that do not apply are omitted.
-pub(super) fn environment(record: &Record) -> Vec<(&'static str, String)> {
+fn environment(record: &Record, mode: Mode) -> Vec<(&'static str, String)> {
     let event = &record.event;
+    // Copies of the mail hook of 4.0.0-rc.7 ask for retries, and put the JSON into one line of the mail.
+    let json = match mode {
+        Mode::Once => record.json(),
+        Mode::Retried | Mode::Test => record.json_for_mail(),
+    };
     let all = [
-        ("", Some(event.kind.name())),
         ("_SCHEMA", Some(record.schema.to_string())),
-        ("_SOURCE", Some(record.source.as_str().to_owned())),
         ("_SEQUENCE", Some(record.sequence.to_string())),
         ("_AT_MS", Some(record.at_ms.to_string())),
         ("_CLUSTER", event.cluster.as_ref().map(ToString::to_string)),
@@ -147,7 +185,7 @@ pub(super) fn environment(record: &Record) -> Vec<(&'static str, String)> {
         ("_REASON", event.reason.map(str::to_owned)),
         ("_SUMMARY", event.summary.clone()),
         ("_TEXT", Some(event.to_string())),
-        ("_JSON", Some(record.json())),
+        ("_JSON", Some(json)),
     ];
     all.into_iter()
         .filter_map(|(name, value)| Some((name, value?)))
@@ -246,6 +284,9 @@ fn log_result(
 
 /// Exit status for a temporary failure, from `sysexits.h`.
 const EX_TEMPFAIL: i32 = 75;
+
+/// Exit status of the mail hook if it has sent the mail despite a mistake in its settings.
+const EX_CONFIG: i32 = 78;
 
 /// Gives a hook with retries two minutes by default. Without DNS, a mail server waits for several lookups in a row.
 const RETRY_PATIENCE_FACTOR: u32 = 12;

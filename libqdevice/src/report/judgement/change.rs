@@ -1,23 +1,19 @@
 //! Advice while the nodes count other arbiters than those in corosync.conf.
 
 use super::agreement::USE_ONE_SERVER;
-use super::{Case, Problem, TAKE_OVER};
+use super::case::{Case, TAKE_OVER, Words};
 use crate::base::NodeId;
-use crate::report::checks::Finding;
 use crate::report::code::Code;
 use crate::report::device::{AgreementReport, AwaitedFor, BackingServer};
 use crate::report::fix::by_hand;
-use crate::report::health::{HealthState, NoTakeOver};
+use crate::report::health::NoTakeOver;
 use crate::report::phrases::{sentence, set_arbiters};
 
 impl Case<'_> {
     /// Without an agreement, a new arbiter waits for all nodes, because the earlier one could still give them the vote.
-    pub(super) fn earlier_server(&self) -> Problem {
+    pub(super) fn earlier_server(&self) -> Words {
         let hosts = self.hosts(|one| one.link.replaces_server);
-        if hosts.is_empty() || self.absent.is_empty() || self.has_vote() {
-            return None;
-        }
-        let finding = Finding::error(
+        Words::new(
             Code::EarlierServer,
             format!(
                 "{hosts} is replacing another arbiter and has to wait for all nodes, but {}",
@@ -27,27 +23,14 @@ impl Case<'_> {
                 "{}. Alternatively, if the previous arbiter is no longer running, {TAKE_OVER}",
                 self.start_absent()
             )),
-        );
-        Some((HealthState::Waiting, finding))
+        )
     }
 
-    /// Finds a node that has missed a change of the arbiters. It must not bring its old arbiter back.
-    pub(super) fn missed_change(&self) -> Problem {
-        let change = self.change?;
-        let do_others_differ = change
-            .awaited
-            .iter()
-            .any(|one| one.reason == AwaitedFor::Configuration);
-        let do_others_reach_agreed = self.report.reaching.iter().flatten().next().is_some();
-        if !do_others_differ
-            || !do_others_reach_agreed
-            || self.reaches_agreed()
-            || self.reaches_configured()
-        {
-            return None;
-        }
+    /// A node that has missed a change of the arbiters must not bring its old arbiter back.
+    pub(super) fn missed_change(&self) -> Words {
+        let change = self.change.cloned().unwrap_or_default();
         let (agreed, own) = (change.servers.join(", "), change.configured.join(", "));
-        let finding = Finding::error(
+        Words::new(
             Code::ChangingArbiters,
             format!(
                 "The other nodes use {agreed}, but corosync.conf on this node specifies {own}. This node is not connected to \
@@ -58,12 +41,12 @@ impl Case<'_> {
                  CLUSTER on {agreed}, then run the printed command on this node. If {own} is the new arbiter, start \
                  corosync-qnetd there or repair the network connection to it"
             )),
-        );
-        Some((HealthState::NoArbiter, finding))
+        )
     }
 
     /// Says why the arbiters in corosync.conf do not count yet.
-    pub(super) fn unfinished(&self, code: Code, change: &AgreementReport) -> Finding {
+    pub(super) fn unfinished(&self, code: Code) -> Words {
+        let change = &self.change.cloned().unwrap_or_default();
         let (old, new) = (change.servers.join(", "), change.configured.join(", "));
         let state = if old == new {
             let uncounted = self.hosts(|one| !one.counts && change.servers.contains(&one.host));
@@ -84,7 +67,7 @@ impl Case<'_> {
         }
         let obstacle =
             obstacle.map(|text| format!(". All nodes must agree to the change, but {text}"));
-        Finding::error(code, state + &obstacle.unwrap_or_default(), by_hand(remedy))
+        Words::new(code, state + &obstacle.unwrap_or_default(), by_hand(remedy))
     }
 
     /// Returns what keeps the nodes from changing their arbiters, and the fix.
@@ -101,12 +84,11 @@ impl Case<'_> {
             .awaited
             .iter()
             .any(|one| one.node == self.report.node);
-        let lost = if is_unready && !self.reaches_configured() {
-            self.lost(Code::NoArbiter, is_lost)
-        } else {
-            None
-        };
-        let (text, remedy) = if let Some(lost) = lost {
+        let (text, remedy) = if is_unready
+            && !self.reaches_configured()
+            && self.servers.iter().any(is_lost)
+        {
+            let lost = self.lost(Code::NoArbiter, is_lost);
             (
                 format!("this node cannot connect to {}", self.hosts(is_lost)),
                 format!(

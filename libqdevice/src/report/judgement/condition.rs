@@ -1,69 +1,20 @@
 //! Reduces the report of a node or of a cluster to its level of health.
 
-use super::{Case, Problem, diagnose};
+use super::diagnosis::Diagnosis;
 use crate::base::NodeId;
-use crate::report::checks::Severity;
-use crate::report::code::Code;
 use crate::report::device::DeviceReport;
-use crate::report::health::{Condition, Health, HealthLevel, HealthState};
+use crate::report::health::{Condition, HealthLevel, HealthState};
 use crate::report::phrases::{nodes, sentence, verb};
 use crate::report::server::{ClusterReport, NodeReport};
 
 /// Returns the level of a node. The cause is its most urgent problem.
 pub fn node_condition(report: &DeviceReport) -> Condition {
-    let health = diagnose(report, None);
-    let case = Case::new(report, None);
-    // A more urgent warning may hide these.
-    let shortages = [
-        Case::joining,
-        Case::no_vote,
-        Case::node_apart,
-        Case::node_missing,
-        Case::arbiter_missing,
-    ];
-    let is_short = || shortages.iter().any(|rule| rule(&case).is_some());
-    let level = if !report.quorate {
-        HealthLevel::Inquorate
-    } else if health.finding.severity == Severity::Error || is_short() {
-        HealthLevel::Degraded
-    } else {
-        HealthLevel::Ok
-    };
+    let diagnosis = Diagnosis::of(report, None);
+    let health = diagnosis.health();
     Condition {
-        level,
+        level: diagnosis.level(),
         cause: health.state,
         text: health.finding.text,
-    }
-}
-
-/// Returns the errors of a node other than a missing node, arbiter, vote or quorum. The wait after `join` counts as one.
-pub(crate) fn node_faults(report: &DeviceReport) -> Vec<Health> {
-    let case = Case::new(report, None);
-    let rules = [
-        Case::forced,
-        Case::other_name,
-        Case::named_twice,
-        Case::joining,
-        Case::unsafe_votes,
-        Case::cannot_store,
-        Case::vote_not_counted,
-        Case::missed_change,
-        Case::slow_link,
-        Case::earlier_server,
-        Case::changing_arbiters,
-        Case::other_host_names,
-    ];
-    rules
-        .iter()
-        .filter_map(|rule| rule(&case))
-        .filter(|(_, finding)| finding.severity == Severity::Error || finding.code == Code::Joining)
-        .map(|(state, finding)| Health { state, finding })
-        .collect()
-}
-
-impl Case<'_> {
-    pub(super) fn unstable(&self) -> Problem {
-        Some((HealthState::Unstable, self.report.unstable.clone()?))
     }
 }
 

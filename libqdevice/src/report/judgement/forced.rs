@@ -1,28 +1,22 @@
 //! Advice on a vote that an administrator has forced, or could force.
 
-use super::link::rejects_node;
-use super::{Case, Problem};
+use super::case::{Case, Words};
 use crate::base::Algorithm;
-use crate::report::checks::Finding;
 use crate::report::code::Code;
 use crate::report::device::BackingServer;
 use crate::report::fix::by_hand;
-use crate::report::health::HealthState;
 use crate::report::phrases::verb;
 
 impl Case<'_> {
-    pub(super) fn forced(&self) -> Problem {
-        let text = if self.report.forced?.is_cast {
+    pub(super) fn forced(&self) -> Words {
+        let text = if self.report.forced.is_some_and(|forced| forced.is_cast) {
             "An administrator has forced the vote on this node, so no arbiter is protecting the cluster from split brain"
         } else {
             "An administrator has forced the vote on this node. It will be cast once the leases of the absent nodes are certain \
              to have expired"
         };
         let remedy = "bring an arbiter back online. Do not start a missing node until it can reach this node";
-        Some((
-            HealthState::Forced,
-            Finding::error(Code::Forced, text, by_hand(remedy)),
-        ))
+        Words::new(Code::Forced, text, by_hand(remedy))
     }
 
     /// Proposes a command that ends the lack of quorum without the absent nodes. `cause` says why no arbiter is connected.
@@ -42,7 +36,7 @@ impl Case<'_> {
             verb(&self.absent, "is", "are")
         );
         let counting = self.servers.iter().filter(|one| one.counts);
-        let rejecting = counting.clone().filter(|one| rejects_node(one));
+        let rejecting = counting.clone().filter(|one| one.rejects_node());
         // `force-quorum` refuses while most arbiters answer.
         Some(if rejecting.count() * 2 > counting.count() {
             format!(

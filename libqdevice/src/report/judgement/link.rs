@@ -1,22 +1,13 @@
 //! Advice for servers that are not connected, or that reply too late.
 
-use super::{Case, Problem};
-use crate::report::checks::{Finding, Severity};
+use super::case::{Case, Words, is_slow};
 use crate::report::code::Code;
 use crate::report::device::{BackingServer, FailureCause, LinkFailure};
 use crate::report::fix::{Fix, Step, by_hand};
-use crate::report::health::HealthState;
-
-/// Why servers are not connected, and the fix.
-pub(super) struct Lost {
-    pub(super) code: Code,
-    pub(super) text: String,
-    pub(super) remedy: Fix,
-}
 
 impl Case<'_> {
     /// Describes the wait for the decision of the connected arbiters.
-    pub(super) fn undecided(&self) -> Finding {
+    pub(super) fn undecided(&self) -> Words {
         let hosts = self.hosts(|one| one.counts && one.is_connected());
         // The arbiter cannot decide while a broken link keeps an absent node from completing its ring.
         let links = if self.absent.is_empty() {
@@ -24,7 +15,7 @@ impl Case<'_> {
         } else {
             "check the network between the nodes (corosync-cfgtool -s on each node shows its links), and "
         };
-        Finding::warning(
+        Words::new(
             Code::Waiting,
             format!("This node is waiting for the vote from {hosts}"),
             by_hand(format!(
@@ -33,11 +24,14 @@ impl Case<'_> {
         )
     }
 
-    pub(super) fn slow_link(&self) -> Problem {
-        let is_slow = |one: &BackingServer| one.counts && one.link.is_too_slow();
-        let link = &self.servers.iter().find(|one| is_slow(one))?.link;
-        let (round_trip, limit) = (link.round_trip_ms?, link.round_trip_limit_ms?);
-        let mut finding = Finding::error(
+    pub(super) fn slow_link(&self) -> Words {
+        let (round_trip, limit) = self
+            .servers
+            .iter()
+            .find(|one| is_slow(one))
+            .and_then(|one| one.link.round_trip_ms.zip(one.link.round_trip_limit_ms))
+            .unwrap_or_default();
+        let mut words = Words::new(
             Code::SlowLink,
             format!(
                 "The link to {} is too slow: the arbiter takes {round_trip} ms to reply, but this node can only cast the vote \
@@ -55,66 +49,53 @@ impl Case<'_> {
             .stalled_ms
             .filter(|stalled| round_trip.saturating_sub(*stalled) <= limit)
         {
-            finding.text = format!(
+            words.text = format!(
                 "corosync-qdevice was stalled for {stalled} ms, so it read the replies from {} too late to cast the vote",
                 self.hosts(is_slow)
             );
-            finding.remedy = Some(by_hand(STALL_FIX));
+            words.remedy = by_hand(STALL_FIX);
         }
-        let counting = self.servers.iter().filter(|one| one.counts);
-        let fast = counting
-            .clone()
-            .filter(|one| one.is_connected() && !is_slow(one));
-        if fast.count() * 2 > counting.count() {
-            if !self.has_vote() || !self.report.quorate {
-                // The other arbiters suffice, so the cause is another one.
-                return None;
-            }
-            finding.severity = Severity::Warning;
-        }
-        Some((HealthState::SlowLink, finding))
+        words
     }
 
-    /// Describes the servers that match. `None` if there are none.
+    /// Describes the servers that match.
     ///
     /// `unexplained` is the code if the first of them may simply be down.
     pub(super) fn lost(
         &self,
         unexplained: Code,
         matches: impl Fn(&BackingServer) -> bool,
-    ) -> Option<Lost> {
-        let first = self.servers.iter().find(|one| matches(one))?;
+    ) -> Words {
+        let first = self.servers.iter().find(|one| matches(one));
+        let first_host = first.map_or("", |one| &one.host);
         let hosts = self.hosts(matches);
-        let failure = first.link.last_failure.as_ref();
+        let failure = first.and_then(|one| one.link.last_failure.as_ref());
         let not_connected = match failure {
-            Some(failure) => {
-                // The text is a line of the log, which may have a fix of its own.
-                let reason = failure.text.split(". Fix: ").next().unwrap_or_default();
-                let reason = reason.trim_end_matches('.');
-                format!("This node is not connected to {hosts}: {reason}")
-            }
+            Some(failure) => format!(
+                "This node is not connected to {hosts}: {}",
+                failure.reason()
+            ),
             None => format!("This node is not connected to {hosts}"),
         };
-        Some(match failure.and_then(|failure| failure.cause) {
-            Some(FailureCause::TieBreakerDiffers) => differs(&first.host, "tie_breaker"),
-            Some(FailureCause::AlgorithmDiffers) => differs(&first.host, "algorithm"),
-            Some(FailureCause::DuplicateNodeId) => Lost {
+        match failure.and_then(|failure| failure.cause) {
+            Some(FailureCause::TieBreakerDiffers) => differs(first_host, "tie_breaker"),
+            Some(FailureCause::AlgorithmDiffers) => differs(first_host, "algorithm"),
+            Some(FailureCause::DuplicateNodeId) => Words {
                 code: Code::NameShared,
                 text: format!(
-                    "{} is rejecting this node, because another client with the same cluster_name and node id is already connected",
-                    first.host
+                    "{first_host} is rejecting this node, because another client with the same cluster_name and node id is already connected"
                 ),
                 remedy: by_hand(RENAME_CLUSTER)
                     .or("If this node has just restarted, wait a few seconds instead"),
             },
-            _ if failure.is_some_and(LinkFailure::is_of_tls) => Lost {
+            _ if failure.is_some_and(LinkFailure::is_of_tls) => Words {
                 code: unexplained,
                 text: not_connected,
                 remedy: by_hand(
                     "run corosync-qdevice-tool doctor to check the certificates of this node and the arbiter",
                 ),
             },
-            Some(FailureCause::Tls | FailureCause::Unknown) | None => Lost {
+            Some(FailureCause::Tls | FailureCause::Unknown) | None => Words {
                 code: unexplained,
                 text: not_connected,
                 remedy: by_hand(format!(
@@ -122,21 +103,15 @@ impl Case<'_> {
                      corosync-qnetd-tool doctor there to see why it is rejecting this node"
                 )),
             },
-        })
+        }
     }
-}
-
-/// Whether a server that is not connected has answered the last attempt.
-pub(super) fn rejects_node(server: &BackingServer) -> bool {
-    let failure = server.link.last_failure.as_ref();
-    failure.is_some_and(|failure| failure.cause.is_some() || failure.is_of_tls())
 }
 
 const STALL_FIX: &str = "find out why this node is stalling. Possible causes are a shortage of memory or CPU time, a paused \
     virtual machine, or corosync not responding";
 
-fn differs(host: &str, key: &str) -> Lost {
-    Lost {
+fn differs(host: &str, key: &str) -> Words {
+    Words {
         code: Code::SettingsDiffer,
         text: format!(
             "{host} is rejecting this node, because the other nodes use a different {key}"

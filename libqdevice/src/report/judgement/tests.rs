@@ -1,6 +1,8 @@
 //! Cases that running daemons show only for a moment, or only in earlier releases. `e2e/tests/observed/health.rs` has the others.
 
 use super::*;
+use crate::report::checks::Severity;
+use crate::report::{Code, HealthState};
 use serde_json::{Value, from_value, json};
 
 /// Returns the report of a healthy node n1, with these fields replaced.

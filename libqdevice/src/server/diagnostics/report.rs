@@ -58,6 +58,7 @@ impl Server {
             certificates: Vec::new(),
             failures: Vec::new(),
             lost_clusters: Vec::new(),
+            unplanned_restart: false,
             unstable_clusters: Vec::new(),
         }
     }

@@ -122,6 +122,8 @@ fn reports_health_and_no_steps() {
         &host.sent(),
         "\n\nn1 is missing.\nCheck it.\n\n{\"node\":1}\n",
     );
+    assert_eq!(host.run("mail").0, 0);
+    assert_has(&host.sent(), " on arbiter: n1 is missing\n");
     assert_eq!(host.run("hook-test").0, 0);
     assert_has(&host.sent(), ": hook-test\n");
 }
@@ -203,6 +205,8 @@ fn bad_setting_fails_but_root_gets_the_mail() {
         assert_eq!(status, 1);
         assert_has(&output, &format!("Ignored \"{line}\""));
         assert_has(&host.sent(), "\nTo: root\n");
+        // The daemon would repeat a mail after any other status.
+        assert_eq!(host.run("mail").0, 78);
     }
 }
 

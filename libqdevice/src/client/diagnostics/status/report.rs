@@ -63,6 +63,8 @@ pub fn device_report(node: &Node, heading: Heading, wall: Wall<'_>) -> DeviceRep
         cluster: config.cluster_name.to_text().0,
         health: None,
         unstable: None,
+        shut_down: Vec::new(),
+        unplanned_restart: false,
         timeout_ms: config.timeout.0.into(),
         sync_timeout_ms: config.sync_timeout.0.into(),
         about: config.about.clone(),

@@ -1,7 +1,10 @@
 //! Properties of random histories of faults and restarts. `HEALTH_SEEDS` sets their number.
 
+use super::mailbox::{codes, records};
 use super::world::{ARBITER, N1, N2, RING, World};
 use crate::base::SplitMix64;
+use crate::events::Delivery;
+use serde_json::json;
 
 /// Sets of links that fail together: each single link, and the port of each host.
 const LINKS: [&[usize]; 6] = [&[N1], &[N2], &[RING], &[N1, RING], &[N2, RING], &[N1, N2]];
@@ -11,10 +14,10 @@ fn seeds() -> std::ops::Range<u64> {
     0..std::env::var("HEALTH_SEEDS").map_or(118, |number| number.parse().unwrap())
 }
 
-/// Returns the level and the text of the last mail of a host.
-fn last_mail(world: &World, host: usize) -> (&str, &str) {
-    world.mails[host].last().map_or(("ok", ""), |mail| {
-        (mail.change.unwrap().new, mail.text.as_deref().unwrap())
+/// Returns the level and the text of the last event of a host.
+fn last_event(world: &World, host: usize) -> (&str, &str) {
+    world.events[host].last().map_or(("ok", ""), |event| {
+        (event.change.unwrap().new, event.text.as_deref().unwrap())
     })
 }
 
@@ -37,14 +40,14 @@ fn take_random_step(world: &mut World, dice: &mut SplitMix64) {
     world.run(dice.below(longest).into());
 }
 
-/// Checks that the last mail of each running host names every fault that it can see, or is an all-clear if there is none.
-fn check_last_mails(world: &World, seed: u64) {
+/// Checks that the last event of each running host names every fault that it can see, or is an all-clear if there is none.
+fn check_last_events(world: &World, seed: u64) {
     let works = [N1, N2, RING].map(|link| world.works(link));
     for host in [N1, N2, ARBITER] {
         if world.is_off[host] {
             continue;
         }
-        let (level, text) = last_mail(world, host);
+        let (level, text) = last_event(world, host);
         let context = format!("seed {seed}, host {host}, links {works:?}: {level}: {text}");
         assert_eq!(level == "ok", works == [true; 3], "{context}");
         assert_eq!(level != "ok", text.contains("Fix: "), "{context}");
@@ -102,7 +105,7 @@ fn lasting_problems_are_announced_and_cleared() {
                 take_random_step(&mut world, &mut dice);
             }
             world.run(300);
-            check_last_mails(&world, seed);
+            check_last_events(&world, seed);
         }
         world.is_cut = [false; 3];
         for host in [N1, N2, ARBITER] {
@@ -111,17 +114,13 @@ fn lasting_problems_are_announced_and_cleared() {
             }
         }
         world.run(300);
-        check_last_mails(&world, seed);
+        check_last_events(&world, seed);
         assert_eq!(world.unstable(), [false; 3], "seed {seed}");
-        // RFC 5321 allows 998 bytes in a line, and the record adds its heading.
-        for mail in world.mails.iter().flatten() {
-            assert!(serde_json::to_vec(mail).unwrap().len() < 850, "{mail}");
-        }
     }
 }
 
 #[test]
-fn hour_of_flapping_costs_at_most_six_mails() {
+fn hour_of_flapping_costs_at_most_six_events() {
     let mut floods = Vec::new();
     for seed in seeds() {
         let (mut world, mut dice) = (World::healthy(), SplitMix64::new(seed));
@@ -140,15 +139,91 @@ fn hour_of_flapping_costs_at_most_six_mails() {
         };
         if u64::from(down) > timeout + 1 {
             for host in [N1, N2, ARBITER] {
-                assert_ne!(last_mail(&world, host).0, "ok", "{context}, host {host}");
+                assert_ne!(last_event(&world, host).0, "ok", "{context}, host {host}");
             }
         }
         world.run(300);
-        check_last_mails(&world, seed);
-        let most = world.mails.iter().map(Vec::len).max().unwrap();
+        check_last_events(&world, seed);
+        let most = world.events.iter().map(Vec::len).max().unwrap();
         if most > 6 {
             floods.push((context, world.subjects()));
         }
     }
     assert!(floods.is_empty(), "{floods:#?}");
+}
+
+/// Checks that the last mail about the health of each running host has the same problems as its last event.
+fn check_last_mails(world: &World, context: &str) {
+    for host in [N1, N2, ARBITER] {
+        if world.is_off[host] {
+            continue;
+        }
+        let mailed = world.mailboxes[host]
+            .mails
+            .iter()
+            .flat_map(records)
+            .rfind(|record| record["event"] == "health-changed");
+        let current = world.events[host].last().map(|event| json!(event));
+        let [mailed, current] =
+            [mailed, current].map(|record| record.as_ref().map_or_else(|| "ok".to_owned(), codes));
+        assert_eq!(mailed, current, "{context}, host {host}");
+    }
+}
+
+#[test]
+fn last_mail_matches_state_despite_failures() {
+    let answers = [
+        Delivery::Accepted,
+        Delivery::Accepted,
+        Delivery::Deferred,
+        Delivery::Rejected,
+        Delivery::Disabled,
+    ];
+    for seed in seeds().step_by(3) {
+        let (mut world, mut dice) = (World::healthy(), SplitMix64::new(seed));
+        for _ in 0..2 {
+            for _ in 0..dice.below(20) {
+                let seconds = [0, 5, 120][dice.below(3) as usize];
+                world.mailboxes[dice.below(3) as usize].server =
+                    (answers[dice.below(5) as usize], seconds);
+                take_random_step(&mut world, &mut dice);
+            }
+            for mailbox in &mut world.mailboxes {
+                mailbox.server = (Delivery::Accepted, 1);
+            }
+            // No change is held back for longer than four hours.
+            world.run(4 * 3_600 + 600);
+            check_last_events(&world, seed);
+            check_last_mails(&world, &format!("seed {seed}"));
+        }
+    }
+}
+
+#[test]
+fn day_of_flapping_costs_at_most_twenty_mails() {
+    let mut most = 0;
+    for seed in seeds().step_by(12) {
+        let (mut world, mut dice) = (World::healthy(), SplitMix64::new(seed));
+        let longest = [400, 1_798][dice.below(2) as usize];
+        let period = 2 + dice.below(longest);
+        let down = 1 + dice.below(period - 1);
+        let links = LINKS[dice.below(6) as usize];
+        world.ring_timeout = [7, 7, 11, 66][dice.below(4) as usize];
+        for mailbox in &mut world.mailboxes {
+            mailbox.server.1 = [0, 60][dice.below(2) as usize];
+        }
+        for _ in 0..86_400 / period {
+            world.flap(links, down.into(), (period - down).into());
+        }
+        world.run(3_900);
+        let context = format!("seed {seed}: {links:?} down for {down} of {period} s");
+        check_last_mails(&world, &context);
+        most = world
+            .mailboxes
+            .iter()
+            .map(|mailbox| mailbox.mails.len())
+            .fold(most, usize::max);
+        assert!(most <= 20, "{context}: {:#?}", world.mails());
+    }
+    println!("Most mails of one host: {most}");
 }

@@ -12,7 +12,7 @@ fn world_without_nodes() -> World {
     let mut world = World::healthy();
     world.is_off = [true, true, false];
     world.run(30);
-    let text = world.mails[ARBITER][0].to_string();
+    let text = world.events[ARBITER][0].to_string();
     assert!(text.contains("n1 and n2 stopped responding"), "{text}");
     assert!(text.ends_with("corosync-qnetd-tool forget K"), "{text}");
     assert_eq!(
@@ -47,7 +47,7 @@ fn forgotten_cluster_stays_forgotten() {
     assert_eq!(world.server.forget(&"K".into()), Err(UnknownCluster));
 }
 
-/// Lets these clusters change at `minute`, and runs the checks of the next three minutes. Returns the number of mails.
+/// Lets these clusters change at `minute`, and runs the checks of the next three minutes. Returns the number of events.
 fn change(
     health: &mut ClusterHealth,
     minute: u64,
@@ -61,12 +61,12 @@ fn change(
         };
         health.note(Time::from_millis(minute * 60_000), &event);
     }
-    let (end, mut mails) = (Time::from_millis((minute + 3) * 60_000), 0);
+    let (end, mut events) = (Time::from_millis((minute + 3) * 60_000), 0);
     while let Some(now) = health.next_deadline().filter(|at| *at < end) {
         let event = health.check_next(now, |_| report.cloned());
-        mails += usize::from(event.is_some_and(|event| event.kind.runs_hooks()));
+        events += usize::from(event.is_some_and(|event| event.kind.runs_hooks()));
     }
-    mails
+    events
 }
 
 fn stored(health: &mut ClusterHealth) -> Vec<u8> {
@@ -119,5 +119,19 @@ fn node_ignores_the_file_of_another_node() {
         health.update(Time::default(), &report);
         let event = health.update(Time::from_millis(10_000), &report);
         assert_eq!(event.is_some(), sends_all_clear);
+    }
+}
+
+#[test]
+fn arbiter_does_not_invent_time_of_loss() {
+    let mut world = World::healthy();
+    world.is_off = [true; 3];
+    world.run(600);
+    let first_start = world.wall();
+    for _ in 0..2 {
+        world.start(ARBITER);
+        world.run(200);
+        let lost = world.server.lost(world.now(), world.wall());
+        assert_eq!((lost[0].since_ms, lost[0].since_start), (first_start, true));
     }
 }

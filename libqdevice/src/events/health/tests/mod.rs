@@ -1,6 +1,8 @@
 //! Tests of the messages of whole clusters. The scenarios `alarms-…` run the main cases with real daemons.
 
 mod histories;
+mod mail;
+mod mailbox;
 mod memory;
 mod situations;
 mod world;

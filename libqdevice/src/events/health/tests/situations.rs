@@ -1,9 +1,9 @@
-//! The mails of n1, n2 and the arbiter in common situations.
+//! The events of n1, n2 and the arbiter in common situations.
 
 use super::world::{ARBITER, N1, N2, RING, World, node_report};
-use crate::base::{NodeId, Time, Vote};
+use crate::base::{NodeId, NodeState, Time, Vote};
 use crate::events::NodeHealth;
-use crate::report::{ConfiguredNode, DeviceReport};
+use crate::report::{ConfiguredNode, ConnectionState, DeviceReport, QuorumNode};
 
 const NONE: [&str; 3] = [""; 3];
 const CLEAR: &str = "all clear";
@@ -22,7 +22,7 @@ fn death_after_lost_link_is_announced() {
     assert_eq!(world.subjects(), lost_link);
     world.is_off[N1] = true;
     world.run(20);
-    let change = world.mails[N2][0].change.unwrap();
+    let change = world.events[N2][0].change.unwrap();
     assert_eq!([change.old, change.new], ["degraded"; 2]);
     assert_eq!(world.subjects(), ["", DEATH, DEATH]);
 }
@@ -49,8 +49,8 @@ fn unstable_link_clears_after_quiet_minutes() {
     assert_eq!(world.subjects(), NONE);
     world.run(10);
     assert_eq!(world.unstable(), [false; 3]);
-    assert_eq!(world.mails[N1][0].reason, Some("healthy"));
-    assert!(world.mails[N1][0].to_string().contains("4 minutes ago"));
+    assert_eq!(world.events[N1][0].reason, Some("healthy"));
+    assert!(world.events[N1][0].to_string().contains("4 minutes ago"));
     assert_eq!(world.subjects(), [CLEAR; 3]);
 }
 
@@ -95,7 +95,7 @@ fn power_loss_differs_from_shutdown() {
     assert_eq!(world.subjects(), ["", planned, planned]);
     world.is_off[N1] = true;
     world.run(30);
-    let text = world.mails[N2][0].text.clone().unwrap();
+    let text = world.events[N2][0].text.clone().unwrap();
     let rest =
         "n2 has quorum, but can lose it if n2 or the arbiter fails. Fix: check the state of n1";
     assert!(text.starts_with(DEATH) && text.contains(rest), "{text}");
@@ -106,7 +106,7 @@ fn power_loss_differs_from_shutdown() {
 fn loser_of_split_sends_all_clear_after_boot() {
     let mut world = World::healthy();
     world.flap(&[RING], 8, 0);
-    let text = world.mails[N2][0].to_string();
+    let text = world.events[N2][0].to_string();
     assert!(text.contains("may be running on n1"), "{text}");
     assert!(text.contains("Do not restart n1"), "{text}");
     assert!(!text.contains("is inquorate"), "{text}");
@@ -114,7 +114,7 @@ fn loser_of_split_sends_all_clear_after_boot() {
     world.run(60);
     world.start(N2);
     world.run(20);
-    assert!(world.mails[N2][1].to_string().contains("has restarted"));
+    assert!(world.events[N2][1].to_string().contains("has restarted"));
     assert_eq!(world.subjects()[N2], "n2 has no quorum | all clear");
 }
 
@@ -273,4 +273,43 @@ fn every_alarm_of_undecided_split_names_network() {
     for text in texts {
         assert!(text.contains("network between the nodes"), "{text}");
     }
+}
+
+#[test]
+fn isolated_node_does_not_claim_its_old_quorum() {
+    let mut report = node_report(N1);
+    (report.membership, report.cast.vote) = (vec![NodeId(1)], Vote::WaitForReply);
+    report.quorum_nodes = [1, 2]
+        .map(|id| QuorumNode {
+            id: NodeId(id),
+            state: Some(NodeState::Member),
+        })
+        .to_vec();
+    for state in [ConnectionState::Connected, ConnectionState::Connecting] {
+        report.link.state = state;
+        let text = text_after_boot(&report);
+        assert!(!text.contains("has quorum"), "{text}");
+        assert!(
+            text.contains("Fix: check the network connection of n1"),
+            "{text}"
+        );
+    }
+}
+
+#[test]
+fn alternating_problems_are_announced() {
+    let (mut health, mut report) = (NodeHealth::default(), node_report(N1));
+    health.update(Time::default(), &report);
+    report.cast.vote = Vote::WaitForReply;
+    let first = (1..30).find(|second| {
+        report.link.state = if second % 8 < 4 {
+            ConnectionState::Connecting
+        } else {
+            ConnectionState::Connected
+        };
+        health
+            .update(Time::from_millis(second * 1_000), &report)
+            .is_some()
+    });
+    assert_eq!(first, Some(11));
 }

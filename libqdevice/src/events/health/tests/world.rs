@@ -2,11 +2,12 @@
 //!
 //! As in the daemons, health is only updated after a change and at its own deadlines. Stored problems pass through their text.
 
+use super::mailbox::{Mailbox, wall};
 use crate::base::{Algorithm, NodeId, NodeName, Protection, TieBreaker, Time, Vote};
 use crate::client::{LinkFault, Notice, Reason};
-use crate::events::{ClusterHealth, Event, EventKind, KnownClusters, NodeHealth, NodeProblems};
+use crate::events::{ClusterHealth, Event, EventKind, NodeHealth, Source};
 use crate::report::{ApartNode, ClusterReport, ConnectionState, Counts, DeviceReport, Moment};
-use serde_json::{Value, from_value, json, to_vec};
+use serde_json::{Value, from_value, json};
 use std::mem::take;
 use std::sync::LazyLock;
 
@@ -36,8 +37,8 @@ pub(super) struct World {
     pub(super) server: ClusterHealth,
     /// Last report of each connected node.
     sessions: [Option<Sight>; 2],
-    files: [Vec<u8>; 3],
-    pub(super) mails: [Vec<Event>; 3],
+    pub(super) mailboxes: [Mailbox; 3],
+    pub(super) events: [Vec<Event>; 3],
 }
 
 #[derive(Default)]
@@ -82,7 +83,7 @@ impl World {
     }
 
     pub(super) fn wall(&self) -> Moment {
-        Moment(1_800_000_000_000 + self.second * 1_000)
+        wall(self.now())
     }
 
     pub(super) fn run(&mut self, seconds: u64) {
@@ -93,6 +94,7 @@ impl World {
             self.step_node(N1);
             self.step_node(N2);
             self.step_server();
+            self.step_mail();
         }
     }
 
@@ -108,9 +110,15 @@ impl World {
 
     pub(super) fn shut_down(&mut self, host: usize) {
         let now = self.now();
+        if !self.is_off[host] {
+            self.mailboxes[host].stop(now);
+        }
         if host == ARBITER {
-            self.disconnect(N1, "closed");
-            self.disconnect(N2, "closed");
+            let refused = Notice::ConnectFailed(LinkFault::ConnectFailed(String::new()));
+            for node in [N1, N2] {
+                self.disconnect(node, "closed");
+                self.nodes[node].health.on_notice(now, "qa", &refused);
+            }
         } else {
             if self.works(host) {
                 self.disconnect(host, "closed");
@@ -125,24 +133,29 @@ impl World {
 
     /// Starts a host, or restarts its daemon if it runs.
     pub(super) fn start(&mut self, host: usize) {
-        self.is_off[host] = false;
+        let now = self.now();
+        if !take(&mut self.is_off[host]) {
+            self.mailboxes[host].stop(now);
+        }
         if host == ARBITER {
             self.disconnect(N1, "closed");
             self.disconnect(N2, "closed");
-            let known = KnownClusters::from_text(&self.files[host]).unwrap();
+            let known = self.mailboxes[host].start(now, Source::Qnetd);
             self.server = ClusterHealth::restored(self.now(), self.wall(), known);
             return;
         }
         self.disconnect(host, "closed");
         if self.links[RING].0 {
-            let now = self.now();
             self.nodes[1 - host].health.on_daemon_ended(now, IDS[host]);
         }
         self.nodes[host] = Node::default();
-        if !self.files[host].is_empty() {
-            let stored = NodeProblems::from_text(&self.files[host]).unwrap();
-            self.nodes[host].health.restore(stored);
-        }
+        let stored = self.mailboxes[host].start(now, Source::Qdevice);
+        self.nodes[host].health.restore(stored);
+    }
+
+    /// Returns the codes in the mails of each host since the last call.
+    pub(super) fn mails(&mut self) -> [String; 3] {
+        self.mailboxes.each_mut().map(Mailbox::take_codes)
     }
 
     /// Returns the hosts whose `status` warns of an unstable problem.
@@ -153,10 +166,10 @@ impl World {
 
     /// Returns the subjects of each host since the last call.
     pub(super) fn subjects(&mut self) -> [String; 3] {
-        take(&mut self.mails).map(|mails| {
-            mails
+        take(&mut self.events).map(|events| {
+            events
                 .into_iter()
-                .map(|mail| mail.summary.unwrap())
+                .map(|event| event.summary.unwrap())
                 .collect::<Vec<_>>()
                 .join(" | ")
         })
@@ -217,7 +230,7 @@ impl World {
         self.nodes[node].health.on_notice(now, "qa", &notice);
     }
 
-    fn disconnect(&mut self, node: usize, reason: &'static str) {
+    pub(super) fn disconnect(&mut self, node: usize, reason: &'static str) {
         let had_vote = self.sight(node).has_vote;
         if !take(&mut self.links[node]).0 {
             return;
@@ -238,7 +251,7 @@ impl World {
             .on_notice(now, "qa", &Notice::Ended(end));
     }
 
-    fn note(&mut self, node: usize, kind: EventKind, reason: Option<&'static str>) {
+    pub(super) fn note(&mut self, node: usize, kind: EventKind, reason: Option<&'static str>) {
         let event = Event {
             cluster: Some("K".into()),
             node: Some(IDS[node]),
@@ -291,9 +304,32 @@ impl World {
         node.health.on_group(now, &group);
         let event = node.health.update(now, report);
         assert!(node.health.next_deadline().is_none_or(|at| at > now));
-        self.mails[index].extend(event.filter(|event| event.kind.runs_hooks()));
-        if let Some(problems) = node.health.take_unsaved() {
-            self.files[index] = to_vec(&problems).unwrap();
+        self.publish(index, Source::Qdevice, event);
+    }
+
+    fn publish(&mut self, host: usize, source: Source, event: Option<Event>) {
+        if let Some(event) = event.filter(|event| event.kind.runs_hooks()) {
+            let now = self.now();
+            self.mailboxes[host].note(now, source, event.clone());
+            self.events[host].push(event);
+        }
+    }
+
+    fn step_mail(&mut self) {
+        let now = self.now();
+        for host in [N1, N2, ARBITER] {
+            let problems = match host {
+                _ if self.is_off[host] => continue,
+                ARBITER => self
+                    .server
+                    .take_unsaved(now, wall(now))
+                    .map(|known| json!(known)),
+                node => self.nodes[node]
+                    .health
+                    .take_unsaved()
+                    .map(|problems| json!(problems)),
+            };
+            self.mailboxes[host].step(now, problems);
         }
     }
 
@@ -315,10 +351,7 @@ impl World {
             .server
             .check_next(now, |_| cluster_report(self.sessions));
         assert!(self.server.next_deadline().is_none_or(|at| at > now));
-        self.mails[ARBITER].extend(event.filter(|event| event.kind.runs_hooks()));
-        if let Some(known) = self.server.take_unsaved(now, self.wall()) {
-            self.files[ARBITER] = to_vec(&known).unwrap();
-        }
+        self.publish(ARBITER, Source::Qnetd, event);
     }
 }
 

@@ -2,6 +2,7 @@
 //!
 //! With `MAILBOXES=DIR`, each scenario leaves its mailboxes there for reading.
 
+mod operation;
 mod site;
 
 use super::{Outcome, Scenario, Stage, only_ours};
@@ -28,6 +29,29 @@ pub(super) fn scenarios() -> Vec<Scenario> {
             "node 2 loses a split, is fenced, and sends its all-clear after the boot",
             lost_split,
         ),
+        scenario(
+            "alarms-mail-outage",
+            "node 1 dies while the mail servers are down, and the other daemons are restarted",
+            operation::mail_outage,
+        ),
+        scenario(
+            "alarms-shutdown",
+            "node 1 shuts down, the connection of node 2 is reset, and node 2 shuts down too",
+            operation::shutdown,
+        )
+        .by_name_only(),
+        scenario(
+            "alarms-reboots",
+            "node 1 and then the arbiter are rebooted four times each",
+            operation::reboots,
+        )
+        .by_name_only(),
+        scenario(
+            "alarms-revoked",
+            "the certificate of the cluster is revoked",
+            operation::revocation,
+        )
+        .by_name_only(),
         scenario(
             "alarms-routine",
             "updates and outages of 5 s send nothing, also with damaged and read-only files",
@@ -104,20 +128,21 @@ const SPLIT: [&[&str]; 3] = [
 
 fn death_after_lost_link(site: &mut Site<'_>) -> Result<()> {
     site.cluster.cut(&[N1], &[ARBITER])?;
-    site.expect_mails(40, [NO_ARBITER, APART, APART])?;
+    site.expect_mails(50, [NO_ARBITER, APART, APART])?;
     site.cut_power(N1)?;
-    site.expect_mails(40, [NONE, DEATH, DEATH])?;
+    site.expect_mails(50, [NONE, DEATH, DEATH])?;
     site.start(N1)?;
-    site.expect_mails(40, [CLEAR; 3])
+    site.expect_mails(50, [CLEAR; 3])?;
+    site.expect_restarts([1, 0, 0])
 }
 
 fn lost_cluster(site: &mut Site<'_>) -> Result<()> {
     let forget = ["forget", "test"];
     site.expect_output(ARBITER, &forget, "while its nodes are connected")?;
     site.cut_power(N1)?;
-    site.expect_mails(40, [NONE, DEATH, DEATH])?;
+    site.expect_mails(50, [NONE, DEATH, DEATH])?;
     site.cut_power(N2)?;
-    site.expect_mails(40, [NONE, NONE, LOST])?;
+    site.expect_mails(50, [NONE, NONE, LOST])?;
     site.expect_output(
         ARBITER,
         &["forget", "test", "--dry-run"],
@@ -127,7 +152,7 @@ fn lost_cluster(site: &mut Site<'_>) -> Result<()> {
     restart_arbiter(site)?;
     expect_lost(site)?;
     site.tool(ARBITER, &forget)?.success("forget")?;
-    site.expect_mails(10, [NONE, NONE, &["no longer monitored"]])?;
+    site.expect_mails(20, [NONE, NONE, &["no longer monitored"]])?;
     restart_arbiter(site)?;
     site.expect_nagios(ARBITER, "OK", "0 clusters")?;
     site.expect_output(ARBITER, &forget, "Cluster test is unknown")
@@ -161,11 +186,12 @@ fn restart_arbiter(site: &mut Site<'_>) -> Result<()> {
 
 fn lost_split(site: &mut Site<'_>) -> Result<()> {
     site.cluster.cut(&[N1], &[N2])?;
-    site.expect_mails(40, SPLIT)?;
+    site.expect_mails(50, SPLIT)?;
     site.cut_power(N2)?;
-    site.expect_mails(40, [NONE, NONE, &["n2 stopped responding"]])?;
+    site.expect_mails(50, [NONE, NONE, &["n2 stopped responding"]])?;
     site.start(N2)?;
-    site.expect_mails(40, [CLEAR; 3])
+    site.expect_mails(50, [CLEAR; 3])?;
+    site.expect_restarts([0, 1, 0])
 }
 
 fn routine(site: &mut Site<'_>) -> Result<()> {
@@ -192,18 +218,11 @@ fn routine(site: &mut Site<'_>) -> Result<()> {
         pause(15)?;
     }
     site.expect_mails(1, [NONE; 3])?;
-    wait_until_safe(site)?;
+    site.expect_restarts([0; 3])?;
+    site.wait_until_safe()?;
     site.cut_power(N1)?;
-    site.expect_mails(40, [NONE, DEATH, DEATH])?;
+    site.expect_mails(50, [NONE, DEATH, DEATH])?;
     site.expect_nagios(N2, "WARNING", "n1 is down")
-}
-
-fn wait_until_safe(site: &Site<'_>) -> Result<()> {
-    for node in [N1, N2] {
-        let waited = site.tool(node, &["wait", "--safe", "40"])?;
-        ensure!(waited.code == Some(0), "{waited:?}");
-    }
-    site.expect_nagios(ARBITER, "OK", "1 clusters")
 }
 
 fn patching_and_drill(site: &mut Site<'_>) -> Result<()> {
@@ -215,21 +234,21 @@ fn patching_and_drill(site: &mut Site<'_>) -> Result<()> {
         (ARBITER, [NO_ARBITER, NO_ARBITER, NONE]),
     ] {
         site.shut_down(place)?;
-        site.expect_mails(40, alarms)?;
+        site.expect_mails(50, alarms)?;
         site.start(place)?;
-        wait_until_safe(site)?;
+        site.wait_until_safe()?;
         // The second all-clear for the same problem takes two minutes.
-        site.expect_mails(140, alarms.map(|mails| &CLEAR[..mails.len()]))?;
+        site.expect_mails(150, alarms.map(|mails| &CLEAR[..mails.len()]))?;
     }
     site.cut_power(N1)?;
-    site.expect_mails(40, [NONE, DEATH, DEATH])?;
+    site.expect_mails(50, [NONE, DEATH, DEATH])?;
     site.start(N1)?;
-    site.expect_mails(40, [NONE, CLEAR, CLEAR])?;
+    site.expect_mails(50, [NONE, CLEAR, CLEAR])?;
     site.cluster.cut(&[N1], &[N2])?;
-    site.expect_mails(40, SPLIT)?;
+    site.expect_mails(50, SPLIT)?;
     site.cluster.heal()?;
-    wait_until_safe(site)?;
-    site.expect_mails(140, [CLEAR; 3])
+    site.wait_until_safe()?;
+    site.expect_mails(150, [CLEAR; 3])
 }
 
 fn flap(site: &Site<'_>, times: usize, down: u64, up: u64) -> Result<()> {
@@ -261,8 +280,8 @@ fn fast_flapping(site: &mut Site<'_>) -> Result<()> {
         "cluster_unstable{cluster=\"test\"} 1",
     )?;
     crate::reports::check(site.cluster)?;
-    site.expect_mails(260, [CLEAR; 3])?;
-    wait_until_safe(site)
+    site.expect_mails(270, [CLEAR; 3])?;
+    site.wait_until_safe()
 }
 
 /// Each outage, and each pause, lasts long enough for a mail of its own.
@@ -270,7 +289,7 @@ fn slow_flapping(site: &mut Site<'_>) -> Result<()> {
     flap(site, 6, 25, 20)?;
     let [own, other] =
         [NO_ARBITER, APART].map(|alarm| [alarm, CLEAR, alarm, &[UNSTABLE], CLEAR].concat());
-    site.expect_mails(260, [&own, &other, &other])
+    site.expect_mails(270, [&own, &other, &other])
 }
 
 /// Each outage is at the limit for a mail of its own, so the first mails vary.
@@ -288,11 +307,12 @@ fn power_cut(site: &mut Site<'_>) -> Result<()> {
         site.cut_power(place)?;
     }
     site.start(ARBITER)?;
-    site.expect_mails(140, [NONE, NONE, LOST])?;
+    site.expect_mails(150, [NONE, NONE, LOST])?;
     expect_lost(site)?;
     site.start(N1)?;
     pause(20)?;
     site.start(N2)?;
-    site.expect_mails(40, [NONE, NONE, CLEAR])?;
-    wait_until_safe(site)
+    site.expect_mails(50, [NONE, NONE, CLEAR])?;
+    site.expect_restarts([1; 3])?;
+    site.wait_until_safe()
 }

@@ -6,6 +6,7 @@ use crate::interrupt;
 use crate::process::Finished;
 use crate::program::{Program, Side};
 use anyhow::{Context as _, Result, anyhow, ensure};
+use serde_json::Value;
 use std::fs;
 use std::path::Path;
 use std::time::Duration;
@@ -18,10 +19,13 @@ const NAMES: [&str; 3] = ["n1", "n2", "arbiter"];
 
 const HOOK: &str = include_str!("../../../../../examples/hooks/mail");
 const PLUGIN: &str = include_str!("../../../../../examples/monitoring/check_corosync_qdevice");
+const MAIL_TIMEOUT: Duration = Duration::from_secs(60);
+/// `sendmail` fails temporarily while this file exists.
+pub(super) const MAIL_OUTAGE: &str = "/usr/local/sbin/sendmail.down";
 const MAILBOX: &str = "/var/log/corosync/mailbox";
 const INSTALL: &str = r#"hostname "$1"
     mount -t tmpfs -o mode=755 none /usr/local/sbin
-    printf '#!/bin/sh\n{ cat; echo; } >>%s\n' "$2" >/usr/local/sbin/sendmail
+    printf '#!/bin/sh\ntest -e $0.down && exit 75\n{ cat; echo; } >>%s\n' "$2" >/usr/local/sbin/sendmail
     chmod 755 /usr/local/sbin/sendmail
     install -m 666 /dev/null "$2"
     install -D -t /etc/corosync/qnetd/hooks.d /etc/corosync/mail
@@ -124,11 +128,66 @@ impl<'a> Site<'a> {
         Ok(())
     }
 
+    pub(super) fn wait_until_safe(&self) -> Result<()> {
+        for node in [N1, N2] {
+            let waited = self.tool(node, &["wait", "--safe", "40"])?;
+            ensure!(waited.code == Some(0), "{waited:?}");
+        }
+        self.expect_nagios(ARBITER, "OK", "1 clusters")
+    }
+
+    /// Waits until the JSON in the last mail of a host has these fields.
+    pub(super) fn expect_record(&self, place: Place, fields: &Value) -> Result<()> {
+        let matches = |record: &Value| {
+            fields
+                .as_object()
+                .into_iter()
+                .flatten()
+                .all(|(name, value)| record[name] == *value)
+        };
+        interrupt::until(
+            &format!("a mail from {place:?} with {fields}"),
+            MAIL_TIMEOUT,
+            || Ok(self.records(place)?.pop().filter(matches).map(drop)),
+        )
+        .with_context(|| format!("the mails have {:#?}", self.records(place)))
+    }
+
+    /// Waits until n1, n2 and the arbiter have mailed these numbers of unplanned restarts.
+    pub(super) fn expect_restarts(&self, expected: [usize; 3]) -> Result<()> {
+        for (place, count) in HOSTS.into_iter().zip(expected) {
+            interrupt::until(
+                &format!("{count} restarts in the mails of {place:?}"),
+                MAIL_TIMEOUT,
+                || {
+                    let mailed = self
+                        .records(place)?
+                        .iter()
+                        .filter(|record| record["event"] == "unplanned-restart")
+                        .count();
+                    Ok((mailed == count).then_some(()))
+                },
+            )?;
+        }
+        Ok(())
+    }
+
+    pub(super) fn records(&self, place: Place) -> Result<Vec<Value>> {
+        let mailbox = self.host(place)?.read(MAILBOX)?;
+        Ok(mailbox
+            .lines()
+            .filter_map(|line| serde_json::from_str(line).ok())
+            .collect())
+    }
+
+    /// Omits mails that only report a restart, because the speed of the boot decides whether it shares a mail with the all-clear.
     pub(super) fn new_subjects(&self) -> Result<Vec<Vec<String>>> {
         let mut all = Vec::new();
         for (place, checked) in HOSTS.into_iter().zip(self.checked) {
             let mailbox = self.host(place)?.read(MAILBOX)?;
-            let subjects = mailbox.lines().filter(|line| line.starts_with("Subject: "));
+            let subjects = mailbox.lines().filter(|line| {
+                line.starts_with("Subject: ") && !line.ends_with(": unplanned-restart")
+            });
             all.push(subjects.skip(checked).map(str::to_owned).collect());
         }
         Ok(all)

@@ -1,3 +1,5 @@
+mod alarms;
+
 use crate::connection_limit::{self, ConnectionLimit, source_network};
 use crate::event_publisher::{self, EventPublisher, HubRequest};
 use crate::failures::Failures;
@@ -9,8 +11,8 @@ use crate::keys::{Keys, Tls};
 use crate::mailbox::{self, Full, mailbox};
 use crate::memory_budget::{MemoryBudget, MemoryShare};
 use crate::quota::{Quota, RateKey, TokenBucket};
-use libqdevice::base::{ClusterName, Time};
-use libqdevice::events::{ClusterHealth, KnownClusters, Source, UnknownCluster};
+use libqdevice::base::Time;
+use libqdevice::events::{ClusterHealth, KnownClusters, Source, StoredAlarms};
 use libqdevice::io::clock;
 use libqdevice::io::health_file::HealthFile;
 use libqdevice::io::ipc_server::{Question, Then};
@@ -55,7 +57,7 @@ pub(crate) struct Hub {
     joins: Option<Arc<Joins>>,
     event_publisher: EventPublisher,
     health: ClusterHealth,
-    health_file: Option<HealthFile<KnownClusters>>,
+    health_file: Option<HealthFile<StoredAlarms<KnownClusters>>>,
     failures: Failures,
     /// Actions of the current event. Empty between two events, but keeps its memory.
     actions: Vec<Action>,
@@ -146,32 +148,6 @@ impl Hub {
         }
     }
 
-    /// Continues with the clusters that the last process has known, and stores them from now on.
-    pub(crate) fn with_health_file(mut self, settings: &QnetdSettings) -> Self {
-        let (file, known) = HealthFile::open(&settings.state_file, KnownClusters::from_text);
-        if let Some(known) = known {
-            let now = clock::now();
-            self.health = ClusterHealth::restored(now, clock::wall_moment(now), known);
-        }
-        self.health_file = Some(file);
-        self
-    }
-
-    /// Stores the known clusters if they have changed. It does not wait for the disk.
-    fn save_health(&mut self) {
-        let now = clock::now();
-        let unsaved = self.health.take_unsaved(now, clock::wall_moment(now));
-        if let (Some(file), Some(known)) = (&self.health_file, unsaved) {
-            file.save(known);
-        }
-    }
-
-    /// Begins the last write of the known clusters. A later one could block the exit.
-    pub(crate) fn take_health_file(&mut self) -> Option<HealthFile<KnownClusters>> {
-        self.save_health();
-        self.health_file.take()
-    }
-
     /// Lets connections share the hub.
     pub(crate) fn shared(self) -> SharedHub {
         SharedHub(Arc::new(Mutex::new(self)))
@@ -196,6 +172,7 @@ impl Hub {
             certificates: self.certificates(),
             failures: &self.failures,
             health: &self.health,
+            is_unplanned_restart: self.event_publisher.is_unplanned_restart(),
         };
         match ipc::answer(&self.server, query) {
             Answer::Reply(reply, then) => question.answer(reply, then),
@@ -212,19 +189,6 @@ impl Hub {
                 question.answer(Reply::done(), Then::Close);
             }
         }
-    }
-
-    fn forget(&mut self, cluster: &ClusterName) -> Reply {
-        match self.health.forget(cluster) {
-            Ok(Some(event)) => event_publisher::publish_health(&mut self.event_publisher, event),
-            Ok(None) => {}
-            Err(UnknownCluster) => {
-                return Reply::error(&format!(
-                    "Cluster {cluster} is unknown. Run corosync-qnetd-tool status to list the lost clusters"
-                ));
-            }
-        }
-        Reply::done()
     }
 
     /// Handles a message of another thread.
@@ -334,19 +298,8 @@ impl Hub {
             .into_iter()
             .chain(self.health.next_deadline())
             .chain(self.health.save_due_at())
+            .chain(self.event_publisher.outbox().next_deadline())
             .min()
-    }
-
-    /// Judges the health of a few clusters. Returns whether more are due.
-    pub(crate) fn check_health(&mut self) -> bool {
-        let (now, publisher) = (clock::now(), &mut self.event_publisher);
-        for _ in 0..HEALTH_CHECKS {
-            event_publisher::check_health(publisher, &mut self.health, now, &self.server);
-        }
-        if self.health.save_due_at().is_some_and(|at| at <= now) {
-            self.save_health();
-        }
-        self.health.next_deadline().is_some_and(|at| at <= now)
     }
 
     pub(crate) fn handle_timeout(&mut self) {
@@ -443,9 +396,6 @@ impl Hub {
 pub(crate) fn address_text(from: SocketAddr) -> String {
     format!("{}:{}", from.ip(), from.port())
 }
-
-/// Number of clusters that are judged at once. Meanwhile, the hub serves no client.
-const HEALTH_CHECKS: usize = 16;
 
 /// Maximum number of TLS handshakes of admitted clients.
 const LATE_HANDSHAKES: usize = 16;

@@ -1,0 +1,258 @@
+//! The server's observations of one cluster.
+
+use super::cluster_view::{ClusterView, Departed};
+use super::message::{event, last_event, unstable_finding};
+use super::tracker::{BOOT, OpenProblems, Tracker};
+use super::urgency::Departure;
+use crate::base::{
+    Change, ClusterName, DisconnectReason, Millis, NodeId, Quorate, RejectReason, Time,
+};
+use crate::events::{Event, EventKind};
+use crate::report::checks::Finding;
+use crate::report::{ClusterReport, HealthLevel, Problem};
+use std::collections::BTreeSet;
+use std::mem::take;
+
+#[derive(Debug)]
+pub(super) struct Watched {
+    tracker: Tracker,
+    departed: Vec<Departed>,
+    /// Number of rejected connections since a node last connected or disconnected.
+    rejections: u8,
+    /// The reason for them, once there have been too many to blame the network.
+    rejection: Option<Box<str>>,
+    check_at: Option<Time>,
+    /// Whether a node has lost its quorum since the last check.
+    has_loss: bool,
+    /// Whether the cluster has ever had a level. A client that only tries the server out is not missed.
+    is_known: bool,
+}
+
+/// The server's contact with the nodes of a cluster.
+#[derive(Clone, Copy)]
+pub(super) enum Contact<'a> {
+    Connected(&'a ClusterReport),
+    ShutDown,
+    Lost,
+}
+
+impl Watched {
+    pub(super) fn new(now: Time) -> Self {
+        Self {
+            is_known: false,
+            ..Self::restored(now, None)
+        }
+    }
+
+    /// Creates a cluster that the previous process has known.
+    pub(super) fn restored(now: Time, open: Option<OpenProblems>) -> Self {
+        Self {
+            tracker: Tracker::new(now, open),
+            departed: Vec::new(),
+            rejections: 0,
+            rejection: None,
+            check_at: None,
+            has_loss: false,
+            is_known: true,
+        }
+    }
+
+    pub(super) const fn tracker(&self) -> &Tracker {
+        &self.tracker
+    }
+
+    pub(super) const fn check_at(&self) -> Option<Time> {
+        self.check_at
+    }
+
+    pub(super) const fn has_loss(&self) -> bool {
+        self.has_loss
+    }
+
+    pub(super) const fn is_known(&self) -> bool {
+        self.is_known
+    }
+
+    pub(super) const fn is_rejected(&self) -> bool {
+        self.rejection.is_some()
+    }
+
+    /// Returns `None` if this process has not seen any of the missing nodes leave.
+    pub(super) fn last_departure(&self) -> Option<Departure> {
+        self.departed.last().map(|one| one.how)
+    }
+
+    pub(super) fn note(&mut self, now: Time, event: &Event) {
+        match (&event.kind, event.node) {
+            (EventKind::QuorumReported { quorum }, _) => {
+                self.has_loss |= *quorum == Quorate::No.word();
+            }
+            (EventKind::ClusterAppeared { .. }, _) => {
+                let was_gone = self
+                    .tracker
+                    .ongoing()
+                    .any(|problem| problem.level() == HealthLevel::Gone);
+                let grace = if was_gone || self.departed.is_empty() {
+                    BOOT
+                } else {
+                    RECONNECTING
+                };
+                self.tracker.extend_grace(now.after(grace));
+            }
+            (EventKind::NodeConnected { .. }, Some(node)) => {
+                (self.rejections, self.rejection) = (0, None);
+                self.departed.retain(|one| one.node != node);
+                self.departed.shrink_to_fit();
+            }
+            (EventKind::NodeDisconnected { .. }, Some(node)) => {
+                self.note_departure(now, node, event)
+            }
+            _ => {}
+        }
+    }
+
+    fn note_departure(&mut self, now: Time, node: NodeId, event: &Event) {
+        let has_reason = |reason: DisconnectReason| event.reason == Some(reason.word());
+        self.rejections = 0;
+        self.rejection =
+            has_reason(DisconnectReason::Revoked).then(|| "a certificate is revoked".into());
+        if self.departed.len() == MAX_DEPARTED {
+            self.departed.remove(0);
+        }
+        self.departed.push(Departed {
+            node,
+            name: event.node_name.clone(),
+            how: if has_reason(DisconnectReason::Silent) {
+                Departure::Silent
+            } else {
+                Departure::Unknown
+            },
+            at: now,
+            is_new: true,
+            is_shut_down: false,
+        });
+    }
+
+    pub(super) fn note_clean_stop(&mut self, node: NodeId) {
+        if let Some(departed) = self.departed.iter_mut().find(|one| one.node == node) {
+            departed.how = Departure::Clean;
+        }
+    }
+
+    /// Handles the rejection of a client with the name of this cluster. Returns whether the cluster needs a check.
+    pub(super) fn note_rejection(&mut self, event: &Event) -> bool {
+        if self.is_rejected()
+            || !REJECTIONS
+                .iter()
+                .any(|reason| event.reason == Some(reason.word()))
+        {
+            return false;
+        }
+        self.rejections += 1;
+        if self.rejections == MIN_REJECTIONS {
+            let text: String = event
+                .text
+                .iter()
+                .flat_map(|text| text.chars())
+                .take(MAX_REASON)
+                .collect();
+            self.rejection = Some(text.into());
+        }
+        self.is_rejected()
+    }
+
+    /// Judges the cluster. Returns the event that is due, and the warning about unstable problems.
+    pub(super) fn check(
+        &mut self,
+        now: Time,
+        name: &ClusterName,
+        contact: Contact<'_>,
+    ) -> (Option<Event>, Option<Finding>) {
+        self.check_at = None;
+        let view = ClusterView {
+            name,
+            report: match contact {
+                Contact::Connected(report) => Some(report),
+                Contact::ShutDown | Contact::Lost => None,
+            },
+            departed: &self.departed,
+            has_loss: take(&mut self.has_loss),
+            is_shut_down: matches!(contact, Contact::ShutDown),
+            rejection: self.rejection.as_deref(),
+        };
+        let problems = view.problems(now, &self.tracker);
+        let mut announcement = self.tracker.update(now, &problems);
+        self.is_known |= self.tracker.level() != HealthLevel::Starting;
+        if let (Some(announcement), None) = (&mut announcement, view.report) {
+            // The problems of the nodes may have ended unseen.
+            announcement.unchanged.retain(|(problem, _)| {
+                problem.level() == HealthLevel::Gone || *problem == Problem::ClientRejected
+            });
+        }
+        let event = announcement.map(|announcement| event(&announcement, &view));
+        let unstable = unstable_finding(self.tracker.unstable(now), &view);
+        for departed in &mut self.departed {
+            departed.is_new = false;
+            if let Some((problem, _)) = problems
+                .iter()
+                .find(|(problem, _)| problem.node() == Some(departed.node))
+            {
+                departed.is_shut_down = problem.is_planned();
+            }
+        }
+        (event, unstable)
+    }
+
+    /// Plans a check, unless an earlier one is planned.
+    pub(super) fn schedule(
+        &mut self,
+        name: &ClusterName,
+        at: Time,
+        checks: &mut BTreeSet<(Time, ClusterName)>,
+    ) {
+        if self.check_at.is_none_or(|planned| at < planned) {
+            if let Some(planned) = self.check_at.replace(at) {
+                checks.remove(&(planned, name.clone()));
+            }
+            checks.insert((at, name.clone()));
+        }
+    }
+
+    /// Returns the event that closes the open problems of a forgotten cluster. `None` if it has none.
+    pub(super) fn last_event(&self, name: &ClusterName, why: &str) -> Option<Event> {
+        self.tracker.open_problems()?;
+        let level = Change {
+            old: self.tracker.level(),
+            new: HealthLevel::Gone,
+        };
+        let text = format!(
+            "{why}. This is not an all-clear: unless the cluster was retired, check its nodes now. Monitoring resumes when a node \
+             connects"
+        );
+        Some(Event {
+            cluster: Some(name.clone()),
+            ..last_event(level, "forgotten", text)
+        })
+    }
+}
+
+/// Time within which all nodes have reconnected after a short outage.
+pub(super) const RECONNECTING: Millis = Millis(20_000);
+
+/// Reasons for which the server rejects a node whose network works.
+const REJECTIONS: [RejectReason; 6] = [
+    RejectReason::TlsFailed,
+    RejectReason::NoTls,
+    RejectReason::NoCertificate,
+    RejectReason::WrongCertificate,
+    RejectReason::Revoked,
+    RejectReason::Refused,
+];
+
+/// An outage can interrupt a handshake or two, whereas a rejected node keeps trying.
+const MIN_REJECTIONS: u8 = 3;
+
+/// Longest reason for a rejection, in characters. A client can influence that text.
+const MAX_REASON: usize = 400;
+
+const MAX_DEPARTED: usize = 32;

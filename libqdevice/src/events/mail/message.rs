@@ -1,0 +1,62 @@
+//! An event as it waits for its mail.
+
+use crate::events::Record;
+use crate::events::record::{MAX_MAIL_LINE, prefix};
+use serde::{Deserialize, Serialize};
+
+pub(super) const MINUTE: u64 = 60_000;
+pub(super) const HOUR: u64 = 60 * MINUTE;
+pub(super) const DAY: u64 = 24 * HOUR;
+pub(super) const WEEK: u64 = 7 * DAY;
+
+/// The texts of an event. Their length is limited, because a client chooses the names in them.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Message {
+    pub(super) at: u64,
+    pub(super) summary: String,
+    /// The new level of health, in an event about health.
+    pub(super) level: String,
+    /// The most serious open problem in a few words. `None` if none is open.
+    pub(super) headline: Option<String>,
+    pub(super) text: String,
+    /// `None` if it does not fit into a line.
+    pub(super) json: Option<String>,
+}
+
+impl Message {
+    pub(super) fn new(at: u64, record: &Record) -> Self {
+        let event = &record.event;
+        let json = record.json_for_mail();
+        Self {
+            at,
+            summary: event
+                .summary
+                .as_deref()
+                .map_or_else(|| event.kind.name(), short),
+            level: event.change.map_or("", |change| change.new).to_owned(),
+            headline: event
+                .alarm
+                .as_ref()
+                .and_then(|alarm| alarm.headline.as_deref())
+                .map(short),
+            text: prefix(&event.to_string(), 2_500).to_owned(),
+            json: (json.len() <= MAX_MAIL_LINE).then_some(json),
+        }
+    }
+
+    /// Returns the age in words, such as `3 hours`.
+    pub(super) fn age(&self, now: u64) -> String {
+        let age = now.saturating_sub(self.at);
+        for (unit, name) in [(DAY, "days"), (HOUR, "hours"), (MINUTE, "minutes")] {
+            if age >= 2 * unit {
+                return format!("{} {name}", age / unit);
+            }
+        }
+        format!("{} s", age / 1_000)
+    }
+}
+
+/// Limits a text to a length that suits the subject line.
+pub(super) fn short(text: &str) -> String {
+    prefix(text, 256).to_owned()
+}

@@ -1,0 +1,113 @@
+//! Events that have no all-clear: a forced vote, an unplanned restart, and problems with certificates.
+
+use super::message::{DAY, HOUR, MINUTE, Message, WEEK};
+use crate::events::{EventKind, Record};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Notices {
+    /// Oldest first.
+    unsent: Vec<Notice>,
+    /// The mails about each event that repeats.
+    series: BTreeMap<String, Series>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+struct Notice {
+    message: Message,
+    /// Number of the first mail that can carry the notice.
+    first_mail: u64,
+    /// When it gets a mail of its own. An earlier mail takes it along.
+    due_at: u64,
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+struct Series {
+    mails: u32,
+    last_at: u64,
+    forget_at: u64,
+}
+
+impl Notices {
+    pub(super) fn unsent(&self) -> impl Iterator<Item = &Message> {
+        self.unsent.iter().map(|notice| &notice.message)
+    }
+
+    pub(super) fn due_at(&self) -> Option<u64> {
+        self.unsent.iter().map(|notice| notice.due_at).min()
+    }
+
+    pub(super) fn note(&mut self, now: u64, next_mail: u64, record: &Record) {
+        self.series.retain(|_, series| now < series.forget_at);
+        let due_at =
+            if let EventKind::CertificateExpiring { subject, not_after } = &record.event.kind {
+                let has_expired = not_after.unsigned_abs() <= record.at_ms / 1_000;
+                if !self.is_reminder_due(now, format!("{subject} {not_after} {has_expired}")) {
+                    return;
+                }
+                now
+            } else if record.event.kind == EventKind::UnplannedRestart {
+                self.restart_due_at(now)
+            } else {
+                now
+            };
+        let message = Message::new(now, record);
+        // The oldest notices are kept, so that a crash loop cannot displace them.
+        if self.unsent.len() >= MAX_UNSENT {
+            self.unsent.remove(MAX_UNSENT / 2);
+        }
+        self.unsent.push(Notice {
+            message,
+            first_mail: next_mail,
+            due_at,
+        });
+    }
+
+    /// Passes the daily warning about a certificate at first, after a day, and then weekly.
+    fn is_reminder_due(&mut self, now: u64, certificate: String) -> bool {
+        let series = self.series.entry(certificate).or_default();
+        // The daily warning may come slightly early.
+        let pause = match series.mails {
+            0 => 0,
+            1 => DAY - HOUR,
+            _ => WEEK - HOUR,
+        };
+        if now < series.last_at + pause {
+            return false;
+        }
+        *series = Series {
+            mails: series.mails + 1,
+            last_at: now,
+            forget_at: now + 2 * WEEK,
+        };
+        true
+    }
+
+    /// Mails the first three restarts promptly. After that, the pause between mails doubles up to a day.
+    fn restart_due_at(&mut self, now: u64) -> u64 {
+        let series = self
+            .series
+            .entry(EventKind::UnplannedRestart.name())
+            .or_default();
+        if series.last_at <= now {
+            let pause = series
+                .mails
+                .checked_sub(3)
+                .map_or(0, |later| DAY.min((15 * MINUTE) << later.min(7)));
+            series.last_at = (series.last_at + pause).max(now + AFTER_RESTART);
+            series.mails += 1;
+        }
+        series.forget_at = now + DAY;
+        series.last_at
+    }
+
+    pub(super) fn on_delivered(&mut self, mail: u64) {
+        self.unsent.retain(|notice| notice.first_mail > mail);
+    }
+}
+
+/// Time for which a restart waits, so that it can share a mail with the all-clear that usually follows.
+const AFTER_RESTART: u64 = 30_000;
+
+const MAX_UNSENT: usize = 8;

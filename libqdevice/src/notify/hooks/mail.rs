@@ -1,0 +1,47 @@
+//! Hands the mails of the outbox to the mail hook, and returns the results.
+
+use super::run::{Input, Mode, Outcome, Runner};
+use super::{find, results};
+use crate::events::Delivery;
+use crate::report::HooksReport;
+use std::path::PathBuf;
+use tokio::sync::{mpsc, oneshot, watch};
+
+/// A mail, and the channel for its result.
+pub(super) type Job = (Input, oneshot::Sender<Delivery>);
+
+/// Returns the index of the hook that gets mails instead of events.
+///
+/// There is only one, because the failure of one hook would make another send the same mail again and again.
+pub(super) fn position(hooks: &[PathBuf]) -> Option<usize> {
+    hooks
+        .iter()
+        .position(|hook| find::has_line(hook, "# corosync-hook: mail"))
+}
+
+/// Runs independently of the other hooks, so that a slow one delays no mail. The hooks in `path` must belong to `owner`.
+pub(super) async fn serve(
+    path: PathBuf,
+    owner: u32,
+    runner: Runner,
+    results: watch::Sender<HooksReport>,
+    mut jobs: mpsc::Receiver<Job>,
+) {
+    while let Some((input, answer)) = jobs.recv().await {
+        let hooks = find::hooks(&path, owner).hooks;
+        let delivery = match position(&hooks).map(|index| &hooks[index]) {
+            Some(hook) => {
+                let (run, outcome) = runner.run_one(hook, &input, Mode::Retried).await;
+                results.send_modify(|report| results::store(report, [(hook.clone(), run)]));
+                match outcome {
+                    Outcome::Done => Delivery::Accepted,
+                    Outcome::Failed => Delivery::Rejected,
+                    Outcome::TryAgain => Delivery::Deferred,
+                }
+            }
+            None => Delivery::Disabled,
+        };
+        // The daemon may be stopping.
+        let _ = answer.send(delivery);
+    }
+}

@@ -1,0 +1,122 @@
+//! The health of the node, its mail and its file. No vote depends on any of them.
+
+use super::{Ended, Hub};
+use crate::corosync::Corosync;
+use crate::health_log::log_level;
+use libqdevice::events::{Delivery, EventKind, Source};
+use libqdevice::io::log::tell;
+use libqdevice::io::{clock, disk_work};
+use libqdevice::report::{DeviceReport, HealthLevel};
+use std::time::Duration;
+use tokio::time::{sleep, timeout};
+
+impl<C: Corosync> Hub<'_, C> {
+    pub(super) fn report_unplanned_restart(&mut self) {
+        if self.event_publisher.is_unplanned_restart() {
+            let event = self
+                .event_publisher
+                .builder()
+                .of_node(EventKind::UnplannedRestart);
+            tell!(Notice, "{event}");
+            self.event_publisher.publish_one(event);
+        }
+    }
+
+    /// Passes the report to the tracker, and publishes and logs what has become due.
+    pub(super) fn update_health(&mut self, report: &DeviceReport) {
+        let now = clock::now();
+        let mut is_announced = false;
+        self.event_publisher.publish(|builder, events| {
+            builder.health(now, report, events);
+            events.iter().for_each(log_level);
+            is_announced = events
+                .iter()
+                .any(|event| event.kind == EventKind::HealthChanged);
+        });
+        // Problems that end within the device's timeout belong to every start and failover.
+        let settled_at = match self.node_health().steady_since() {
+            Some(since) if !is_announced => since.after(self.node.config().timeout),
+            Some(_) | None => now,
+        };
+        if let Some(health) = &report.health {
+            self.health_log.update(now, health, settled_at);
+        }
+    }
+
+    pub(super) fn send_and_store_alarms(&mut self) {
+        let outbox = self.event_publisher.outbox_mut();
+        self.hooks.send_mail(Source::Qdevice, outbox);
+        let has_new_mail = outbox.take_changed();
+        if self.node_health().take_unsaved().is_some() || has_new_mail {
+            self.store_alarms();
+        }
+    }
+
+    fn store_alarms(&mut self) {
+        if let Some(problems) = self.node_health().stored() {
+            let stored = self.event_publisher.outbox().stored(clock::now(), problems);
+            self.health_file.save(if self.is_stopping {
+                stored.stopped()
+            } else {
+                stored
+            });
+        }
+    }
+
+    pub(super) fn on_delivery(&mut self, delivery: Delivery) {
+        self.event_publisher
+            .outbox_mut()
+            .on_delivery(clock::now(), delivery);
+    }
+
+    /// Records the clean stop. If the disk is slow, the main loop keeps voting until the write has finished.
+    pub(super) async fn record_stop(&mut self) {
+        self.is_stopping = true;
+        disk_work::begin_stop();
+        self.store_alarms();
+        let _ = timeout(USUAL_WRITE, disk_work::finish()).await;
+    }
+
+    /// Completes the alarms after the main loop has ended.
+    pub(crate) async fn finish_alarms(&mut self, ended: &Ended) {
+        let is_removed = self.is_removed && *ended == Ended::Requested;
+        if is_removed {
+            self.close_alarms().await;
+        }
+        if is_removed || !self.is_stopping && self.signals.has_received() {
+            self.record_stop().await;
+        }
+    }
+
+    /// Ends the open alarms of a device that will not start again, and gives the hooks a moment to report that.
+    async fn close_alarms(&mut self) {
+        let has_alarm = self.event_publisher.builder().health_level() > HealthLevel::Ok;
+        if !has_alarm && !self.event_publisher.outbox().is_unfinished() {
+            return;
+        }
+        let event = self.event_publisher.builder_mut().retire();
+        log_level(&event);
+        self.event_publisher.publish_one(event);
+        let mail = async {
+            while self.event_publisher.outbox().is_unfinished() {
+                self.hooks
+                    .send_mail(Source::Qdevice, self.event_publisher.outbox_mut());
+                let delivery = self.hooks.delivery().await;
+                self.on_delivery(delivery);
+                if delivery != Delivery::Accepted {
+                    break;
+                }
+            }
+        };
+        let _ = tokio::join!(timeout(LAST_MAIL, mail), sleep(LAST_HOOKS));
+    }
+}
+
+/// Time for which a stop waits for its write before the main loop continues.
+const USUAL_WRITE: Duration = Duration::from_millis(50);
+
+/// Longest wait for the last mail. The device stays registered until then, but no longer polls.
+const LAST_MAIL: Duration = Duration::from_secs(3);
+
+/// Time that the other hooks and D-Bus get for the last event.
+const LAST_HOOKS: Duration = Duration::from_millis(500);

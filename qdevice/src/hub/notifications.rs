@@ -1,0 +1,81 @@
+//! Passes the notifications of corosync to the node.
+
+use super::{Ended, Hub};
+use crate::corosync::{Corosync, CsError, Event as CorosyncEvent};
+use crate::resolve::resolve_nodes;
+use libqdevice::base::NodeId;
+use libqdevice::client::{
+    ClusterConfig, CmapSnapshot, Corosync as FromCorosync, Event, unresolved_names,
+};
+use libqdevice::io::clock;
+
+impl<C: Corosync> Hub<'_, C> {
+    pub(super) async fn on_corosync(&mut self, event: CorosyncEvent) -> Option<Ended> {
+        self.idle.end();
+        let event = match event {
+            CorosyncEvent::Votequorum(running) => FromCorosync::Votequorum(running),
+            CorosyncEvent::WaitsForAll(is_waiting) => FromCorosync::WaitsForAll(is_waiting),
+            CorosyncEvent::Membership { ring, nodes } => {
+                self.event_publisher
+                    .publish(|builder, events| builder.membership(ring, &nodes, events));
+                FromCorosync::Membership { ring, nodes }
+            }
+            CorosyncEvent::Quorum { quorate, nodes } => {
+                self.event_publisher
+                    .publish(|builder, events| builder.quorum(quorate, events));
+                FromCorosync::Quorum { quorate, nodes }
+            }
+            CorosyncEvent::ExpectedVotes(votes) => {
+                let nodes = self.node.config().nodes.ids().collect();
+                let facts = self.vote_facts(nodes).await;
+                FromCorosync::ExpectedVotes { votes, facts }
+            }
+            CorosyncEvent::Config(snapshot) if unresolved_names(&snapshot).is_empty() => {
+                return self.on_config(&snapshot).await;
+            }
+            CorosyncEvent::Config(snapshot) => {
+                self.resolving = Some(Box::pin(resolve_nodes(snapshot)));
+                return None;
+            }
+            CorosyncEvent::Group(members) => {
+                self.node_health().on_group(clock::now(), &members);
+                FromCorosync::Group(members)
+            }
+            CorosyncEvent::DaemonEnded(node) => {
+                self.node_health().on_daemon_ended(clock::now(), node);
+                return None;
+            }
+            CorosyncEvent::Announced { node, text } => FromCorosync::Announced { node, text },
+            CorosyncEvent::Lost(service) => {
+                FromCorosync::Closed(format!("Can't dispatch {service} messages"))
+            }
+        };
+        self.handle(Event::Corosync(event)).await
+    }
+
+    pub(super) async fn on_config(&mut self, snapshot: &CmapSnapshot) -> Option<Ended> {
+        self.resolving = None;
+        self.debug.apply(snapshot);
+        tracing::debug!("Configuration possibly changed");
+        let config = ClusterConfig::from_cmap(snapshot, self.settings);
+        let nodes = config
+            .as_ref()
+            .map_or(&self.node.config().nodes, |config| &config.nodes)
+            .ids()
+            .collect();
+        let facts = self.vote_facts(nodes).await;
+        self.handle(Event::Corosync(FromCorosync::Reloaded { config, facts }))
+            .await
+    }
+
+    async fn vote_facts(&mut self, nodes: Vec<NodeId>) -> libqdevice::client::VoteFacts {
+        tokio::select! {
+            biased;
+            facts = self.corosync.vote_facts(nodes.clone()) => facts,
+            () = self.signals.shutdown_timeout() => {
+                let failed = |node| (node, Err(CsError::TIMEOUT.to_string()));
+                nodes.into_iter().map(failed).collect()
+            }
+        }
+    }
+}

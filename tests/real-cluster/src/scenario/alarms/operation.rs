@@ -1,0 +1,100 @@
+//! Situations from everyday operation, judged by the JSON in the mails.
+
+use super::site::{ARBITER, MAIL_OUTAGE, N1, N2, Site, pause};
+use crate::interrupt;
+use anyhow::{Result, ensure};
+use serde_json::json;
+use std::time::Duration;
+
+pub(super) fn mail_outage(site: &mut Site<'_>) -> Result<()> {
+    for place in [N2, ARBITER] {
+        site.host(place)?.succeed("touch", &[MAIL_OUTAGE])?;
+    }
+    site.cut_power(N1)?;
+    pause(20)?;
+    expect_failed_hooks(site)?;
+    site.cluster.restart_qdevice(2, Duration::ZERO)?;
+    site.tool(N2, &["wait"])?.success("wait")?;
+    site.shut_down(ARBITER)?;
+    site.cluster.start_qnetd(&[])?;
+    expect_failed_hooks(site)?;
+    for place in [N2, ARBITER] {
+        site.host(place)?.succeed("rm", &[MAIL_OUTAGE])?;
+    }
+    for place in [N2, ARBITER] {
+        site.expect_record(
+            place,
+            &json!({"problems": ["node-missing"], "planned": false}),
+        )?;
+    }
+    site.expect_restarts([0; 3])
+}
+
+fn expect_failed_hooks(site: &Site<'_>) -> Result<()> {
+    for place in [N2, ARBITER] {
+        interrupt::until(
+            &format!("a failed hook on {place:?}"),
+            Duration::from_secs(60),
+            || {
+                pause(2)?;
+                Ok(site
+                    .tool(place, &["doctor", "--json"])?
+                    .stdout
+                    .contains("\"hook-failed\"")
+                    .then_some(()))
+            },
+        )?;
+    }
+    Ok(())
+}
+
+pub(super) fn shutdown(site: &mut Site<'_>) -> Result<()> {
+    let stopped = json!({"problems": ["node-stopped"], "planned": true});
+    site.shut_down(N1)?;
+    site.expect_record(ARBITER, &stopped)?;
+    site.expect_output(
+        N2,
+        &["metrics"],
+        "corosync_qdevice_node_shut_down{node_id=\"1\"} 1",
+    )?;
+    site.host(N2)?.forget_connections()?;
+    pause(45)?;
+    for place in [N2, ARBITER] {
+        site.expect_record(place, &stopped)?;
+    }
+    site.shut_down(N2)?;
+    site.expect_record(
+        ARBITER,
+        &json!({"new": "gone", "reason": "cluster-stopped", "planned": true}),
+    )?;
+    let records = site.records(ARBITER)?;
+    ensure!(records.len() == 2, "{records:#?}");
+    site.expect_output(
+        ARBITER,
+        &["metrics"],
+        "corosync_qnetd_cluster_shut_down{cluster=\"test\"} 1",
+    )?;
+    crate::reports::check(site.cluster)
+}
+
+pub(super) fn reboots(site: &mut Site<'_>) -> Result<()> {
+    for place in [[N1; 4], [ARBITER; 4]].concat() {
+        site.shut_down(place)?;
+        pause(15)?;
+        site.start(place)?;
+        site.wait_until_safe()?;
+        pause(12)?;
+    }
+    site.expect_restarts([0; 3])
+}
+
+pub(super) fn revocation(site: &mut Site<'_>) -> Result<()> {
+    site.tool(ARBITER, &["certs", "revoke", "test", "--yes"])?
+        .success("certs revoke")?;
+    site.expect_record(
+        ARBITER,
+        &json!({"new": "gone", "reason": "client-rejected"}),
+    )?;
+    site.expect_output(ARBITER, &["status", "--json"], "\"rejected\":true")?;
+    crate::reports::check(site.cluster)
+}
