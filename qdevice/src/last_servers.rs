@@ -20,9 +20,9 @@ pub(crate) struct LastServers {
     list: client::LastServers,
     /// `None` if the file is disabled.
     path: Option<PathBuf>,
-    /// Running write.
+    /// The write that is in progress.
     writing: Option<(JoinHandle<io::Result<()>>, Change)>,
-    /// Change since the start of that write.
+    /// A change made after the current write started, which needs another write.
     unwritten: Option<Change>,
     error: Option<String>,
 }
@@ -30,7 +30,7 @@ pub(crate) struct LastServers {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Change {
     Server,
-    /// The client waits until it is stored.
+    /// A change of the agreement. The node must be notified when it is on disk.
     Agreement,
 }
 
@@ -95,7 +95,7 @@ impl LastServers {
         self.list.id(host)
     }
 
-    /// Returns the agreement of the nodes. `None` if this node cannot store one, and so must take no part.
+    /// Returns the stored agreement, or `None` if the file is disabled, in which case the node must not take part in the agreement.
     pub(crate) fn agreement(&self) -> Option<StoredAgreement> {
         let stored = self.list.agreement.clone().unwrap_or_default();
         self.path.is_some().then_some(stored)

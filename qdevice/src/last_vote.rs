@@ -25,11 +25,9 @@ impl LastVote {
         self.accepted.and_then(|poll| self.record(poll, result))
     }
 
-    /// Removes the vote from `actions` and returns it, if it only repeats the last vote. Returns
-    /// `None` if another action depends on the result of the vote.
+    /// Removes and returns the poll in `actions` if it merely repeats the last one and no other action depends on its result.
     ///
-    /// The daemon repeats its vote only as a heartbeat. Waiting for the result would cost an
-    /// additional wakeup of the process.
+    /// Such a poll only keeps the device alive, so the daemon saves a wakeup by not waiting for the result.
     pub(crate) fn take_repeated(&self, actions: &mut Vec<(usize, Action)>) -> Option<Poll> {
         let accepted = self.accepted?;
         let Poll { ring, vote } = accepted;

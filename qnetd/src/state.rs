@@ -31,7 +31,7 @@ pub(crate) struct StateFile {
 /// Why the state file or the file with the id cannot be used.
 #[derive(Debug, thiserror::Error)]
 enum StateError {
-    /// The text names the file and says what became of it.
+    /// The message contains the file's name and says what was done with the file.
     #[error("{0}")]
     Unusable(String),
     #[error("Can't delete {}: {}", .0.display(), Numbered(.1))]
@@ -81,10 +81,10 @@ impl StateFile {
         }
     }
 
-    /// Whether this identity has saved the state, and has stayed on this machine since.
+    /// Whether the state was saved under this identity, and the certificate database has not changed since.
     ///
-    /// An identity that was moved or restored may have given votes elsewhere. The times of the files also show which identity
-    /// saved the state of an earlier release, which names none.
+    /// Certificates that were moved or restored may have been used to grant votes on another machine. Checking the file times also covers
+    /// state from older releases, which did not record the identity.
     fn is_own(&self, memory: &Memory, identity: Option<u64>) -> bool {
         let is_in_place = |dir: &Path| {
             let files = Database::files(dir).into_iter().flatten();
@@ -96,7 +96,7 @@ impl StateFile {
 
     fn read_and_delete(&self) -> Result<Option<Memory>, StateError> {
         let path = &self.path;
-        // The C server stops in the same way, but does not write the file.
+        // Check that the last server wrote the file. It may have been the C server, which leaves the same traces of a clean stop.
         let is_writer = |(start, _): &_| changed(path).is_some_and(|written| written >= *start);
         let last_run = self.last_run.filter(is_writer);
         let Some(memory) =
@@ -118,15 +118,15 @@ impl StateFile {
         Ok(Some(memory))
     }
 
-    /// Waits until the disk responds, so that [`save`](Self::save) will not block. `None` if it does not.
+    /// Waits until the disk responds, so that [`save`](Self::save) will not block. Returns `None` on a timeout.
     ///
-    /// The server must serve meanwhile. It cannot just exit: a process does not end while one of its threads waits for a
-    /// disk, and systemd would not start the next one.
+    /// The server must keep answering nodes in the meantime. Exiting would not help, because a process cannot terminate while one of its
+    /// threads is blocked on a disk, and systemd would not start its replacement.
     pub(crate) async fn when_writable(self) -> Option<Self> {
         let (sender, mut done) = oneshot::channel();
         let probe = self.path.with_extension("probe");
         in_thread(move || {
-            // Saving reports errors.
+            // Errors can be ignored here, because `save` reports them.
             let _ = stored_file::replace(&probe, PRIVATE, |file| file.write_all(b"\n"));
             let _ = fs::remove_file(&probe);
             let _ = sender.send(());
@@ -179,10 +179,10 @@ fn remedy(error: &io::Error) -> &'static str {
     }
 }
 
-/// Returns when the last server started and stopped. `None` if it did not stop cleanly since the machine was booted.
+/// Returns when the previous server started and stopped, or `None` if there has been no clean stop since the machine booted.
 ///
-/// A start writes the lock file, and a boot removes it. Only a clean stop removes the local socket, which changes its
-/// directory.
+/// The start time is that of the lock file, which does not survive a reboot. The stop time is the modification time of the socket's
+/// directory, because only a clean stop removes the socket.
 fn last_run(settings: &QnetdSettings) -> Option<(SystemTime, Time)> {
     let started = changed(Path::new(&settings.lock_file))?;
     let socket = Path::new(&settings.local_socket_file);
@@ -208,13 +208,13 @@ fn is_unchanged_since(path: &Path, moment: Time) -> bool {
     })
 }
 
-/// Returns the [id of the server](server_id) and the [saved votes](StateFile::take). Does without them if the disk hangs.
+/// Loads the [server id](server_id) and the [saved votes](StateFile::take). Either is `None` if the disk does not respond in time.
 pub(crate) fn load(
     settings: &QnetdSettings,
     identity: Option<u64>,
     file: Option<StateFile>,
 ) -> (Option<u64>, Option<Memory>) {
-    // Two results, because a disk that accepts no writes may still have the id.
+    // Use separate channels, because the id may be readable even if writes to the disk hang.
     let ((id_sender, id), (memory_sender, memory)) = (mpsc::channel(), mpsc::channel());
     let own = settings.clone();
     in_thread(move || {
@@ -233,21 +233,21 @@ pub(crate) fn load(
     (id.try_recv().ok().flatten(), memory)
 }
 
-/// Runs work on a thread that nobody waits for, not even the runtime at its end.
+/// Runs `work` on a detached thread, which the runtime does not wait for at shutdown.
 fn in_thread(work: impl FnOnce() + Send + 'static) {
-    // A failure drops the work, and the caller sees its channel closed.
+    // If the thread cannot be started, `work` is dropped and the caller sees its channel close.
     let _ = thread::Builder::new().name("state".to_owned()).spawn(work);
 }
 
-/// Time after which a disk counts as hanging. Nodes keep their vote if the server is back within 5 s.
+/// Time after which the disk is considered unresponsive. It is short because nodes keep their vote if the server is back within 5 s.
 const DISK_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Returns the id by which nodes with the first build of 4.0.0-rc.1 recognise this server.
+/// Returns the server id, which is normally the identity derived from the certificates.
 ///
-/// That release stored a random one beside the state file. Without the file, the id is the identity of the server: with the same
-/// certificates, it is the same server.
+/// The first build of 4.0.0-rc.1 stored a random id next to the state file. If that file exists, its id is used, so that nodes still
+/// recognise the server after an upgrade.
 ///
-/// Returns `None` if the file cannot be used: another id would stop clusters.
+/// Returns `None` if the file is unusable, because announcing a different id would make clusters lose the vote.
 fn server_id(settings: &QnetdSettings, identity: Option<u64>) -> Option<u64> {
     let path = Path::new(&settings.state_file).with_extension("id");
     let stored = read_id(&path).inspect_err(|reason| {

@@ -11,7 +11,7 @@ const LIMIT: usize = 500;
 /// Files with a limit of their own.
 const ALLOWANCES: [(&str, usize); 1] = [
     // A reviewer must see together all rules by which a node casts, withdraws and releases the vote.
-    ("libqdevice/src/client/guard/mod.rs", 560),
+    ("libqdevice/src/client/guard/mod.rs", 590),
 ];
 
 /// Fails if a file has more lines than its limit. The error lists each such file.

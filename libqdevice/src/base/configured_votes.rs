@@ -26,7 +26,7 @@ impl ConfiguredVotes {
         let default_of_device = of_nodes.saturating_sub(1);
         let expected_at_start = match (expected_votes, device_votes) {
             (Some(expected @ 1..), _) => u64::from(expected),
-            // corosync adds the votes of the device only if it has calculated them itself.
+            // corosync only adds the device's votes to the expected votes if they are not configured explicitly.
             (None | Some(0), Some(_)) => of_nodes,
             (None | Some(0), None) => of_nodes + default_of_device,
         };
@@ -58,12 +58,12 @@ impl ConfiguredVotes {
         nodes.into_iter().map(votes).sum()
     }
 
-    /// Returns the expected votes of a corosync that has just read the file, before it counts any node.
+    /// Returns the expected votes just after corosync has read the file, before it has seen any other node.
     pub const fn expected_at_start(&self) -> u64 {
         self.expected_at_start
     }
 
-    /// Whether nodes with these votes together can be quorate while the device casts no vote.
+    /// Whether a partition whose nodes have `votes` in total can be quorate without the device's vote.
     pub fn is_quorate_without_device(&self, votes: u64) -> bool {
         votes >= self.lowest_quorum(votes)
     }
@@ -74,22 +74,22 @@ impl ConfiguredVotes {
         self.is_quorate_without_device(self.votes_of(absent))
     }
 
-    /// Whether `wait_for_all` keeps every partition that lacks a node from becoming quorate, even with the device.
+    /// Whether `wait_for_all` prevents every incomplete partition from becoming quorate, even with the device's vote.
     ///
-    /// votequorum does not wait for all nodes, but for as many votes as it expects.
+    /// Despite the option's name, votequorum waits for the expected number of votes, so the device can make up for a missing node.
     pub fn waits_for_every_node(&self) -> bool {
         let lightest = self.nodes.values().copied().min().unwrap_or(0);
         self.node_votes() - u64::from(lightest) + self.device < self.expected_at_start
     }
 
-    /// Whether votequorum can expect more votes than it can count.
+    /// Whether the expected votes can exceed the maximum that votequorum supports.
     pub fn are_too_many(&self) -> bool {
         self.expected_at_start.max(self.node_votes() + self.device) > MAX_EXPECTED_VOTES
     }
 
-    /// Whether a partition can be quorate with the vote of this algorithm while the other nodes are quorate without it.
+    /// Whether `algorithm` can make one partition quorate while the remaining nodes are quorate without the vote.
     ///
-    /// Also true for more votes than votequorum can count.
+    /// Also returns true if the cluster has more votes than votequorum supports.
     pub fn allows_split_brain(&self, algorithm: Algorithm) -> bool {
         let all = self.node_votes();
         if self.are_too_many() {
@@ -107,14 +107,14 @@ impl ConfiguredVotes {
         })
     }
 
-    /// Returns the quorum of nodes with these votes that have started together.
+    /// Returns the quorum that applies to a freshly started partition whose nodes have `votes` in total.
     ///
-    /// votequorum raises the expected votes to those of the present nodes and the device, even if the device casts no vote.
+    /// votequorum raises the expected votes to the sum of the members' and the device's votes, even if the device is not voting.
     fn lowest_quorum(&self, votes: u64) -> u64 {
         self.expected_at_start.max(votes + self.device) / 2 + 1
     }
 
-    /// Returns the votes that a partition of at least one node can have.
+    /// Returns every vote total that a non-empty partition can have.
     fn votes_of_parts(&self) -> BTreeSet<u64> {
         let mut sums = BTreeSet::new();
         for votes in self.nodes.values().copied().map(u64::from) {
@@ -126,7 +126,7 @@ impl ConfiguredVotes {
     }
 }
 
-/// Most expected votes that votequorum can count. It stores the quorum in eight bits.
+/// Highest number of expected votes that votequorum supports, because it stores the quorum in eight bits.
 const MAX_EXPECTED_VOTES: u64 = 509;
 
 #[cfg(test)]

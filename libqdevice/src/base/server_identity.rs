@@ -1,10 +1,10 @@
-//! Which server a node talks to.
+//! The identity by which a node recognises a server.
 
 use serde::{Deserialize, Serialize};
 
-/// Identity of a server, as far as a node knows it.
+/// Identity of a server, as far as the node knows it.
 ///
-/// Several servers can have one identity, because they may share a CA. So two identities can only prove that servers differ.
+/// Servers that share a CA have the same identity. Different identities therefore imply different servers, but equal ones prove nothing.
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize,
 )]
@@ -13,13 +13,13 @@ pub enum ServerIdentity {
     /// The node has not reached the server yet.
     #[default]
     Unknown,
-    /// The server has shown no identity. It differs from every server that has.
+    /// The server has presented no identity, and is treated as different from every server that has one.
     Anonymous,
     Known(u64),
 }
 
 impl ServerIdentity {
-    /// Whether both can be one server. An unknown identity can be any.
+    /// Whether both identities may belong to the same server. An unknown identity matches any other.
     pub fn may_be(self, other: Self) -> bool {
         self == other || self.is_unknown() || other.is_unknown()
     }
@@ -35,7 +35,7 @@ impl ServerIdentity {
     }
 }
 
-/// Number of an anonymous server in messages and in the agreement.
+/// Value that represents an anonymous server in messages and in the stored agreement.
 const ANONYMOUS: u64 = 0;
 
 impl From<Option<u64>> for ServerIdentity {

@@ -1,17 +1,18 @@
-//! Times that limit a vote. They must fit for every setting, so all of them are here.
+//! The timeouts that limit a vote. They are defined together because they must be consistent for every configuration.
 //!
 //! - votequorum keeps a vote for `quorum.device.timeout` after the last poll, even if the daemon is killed.
-//! - A node withdraws its vote when the lease ends, after [`lease`].
-//! - The server waits for the vote of a node that it has lost: [`silent`], [`silent_c`] and [`killed`].
-//! - That node may need longer to lose its quorum: [`without_token`].
+//! - A node withdraws its vote when its [`lease`] expires.
+//! - The server waits for a disconnected node's vote to expire: see [`silent`], [`silent_c`] and [`killed`].
+//! - A node whose ring has lost the token needs extra time to lose its quorum: see [`without_token`].
 //!
-//! All but the last are multiples of the heartbeat that the node announces, which follows from the timeout.
+//! All but the last are multiples of the node's heartbeat, which is derived from the timeout. docs/design/safety.md has a timeline.
 
 use super::Millis;
 
-/// Returns the heartbeat of a node with this `quorum.device.timeout`: four fifths of it, as in the C program.
+/// Returns the heartbeat for this `quorum.device.timeout`, which is four fifths of it, as in the C program.
 ///
-/// `min` and `max` limit it, but `max` never makes it too short for the timeout. Above [`LONGEST`], servers reject it.
+/// The result is clamped to `min` and `max`. A `max` below [`LONGEST`] is raised to that value, because it could
+/// otherwise make the lease shorter than the timeout.
 pub fn heartbeat(timeout: Millis, min: Millis, max: Millis) -> Millis {
     millis(four_fifths(timeout)).max(min).min(max.max(LONGEST))
 }
@@ -33,16 +34,16 @@ pub fn lease(heartbeat: Millis) -> Millis {
     millis(length.max(times(heartbeat, 5) / 4 + 1))
 }
 
-/// Returns how long after it has sent an answered request a node may poll, so that the vote ends with the lease.
+/// Returns the part of a lease during which the node may poll. After a later poll, votequorum would keep the vote beyond the lease.
 ///
-/// The reply must arrive within that time, so this is also the longest round trip with which the node casts the vote.
+/// The server's reply must arrive within this window, so it is also the longest round trip at which the node can cast the vote.
 pub fn poll_window(heartbeat: Millis, timeout: Millis) -> Millis {
     Millis(lease(heartbeat).0.saturating_sub(timeout.0))
 }
 
-/// Returns the heartbeat on a link whose round trip does not fit into the [`poll_window`] of the usual `heartbeat`.
+/// Returns the heartbeat for a link whose round trip exceeds the [`poll_window`] of the usual `heartbeat`.
 ///
-/// It has a fixed length, because a restarted server must know the longest lease that it may have given: see [`after_restart`].
+/// The factor is fixed because a restarted server must know the longest lease that it may have granted: see [`after_restart`].
 pub fn slow_heartbeat(heartbeat: Millis) -> Millis {
     millis(times(heartbeat, 5) / 4).min(LONGEST).max(heartbeat)
 }
@@ -56,19 +57,20 @@ pub fn after_restart(heartbeat: Millis) -> Millis {
 /// for heartbeats below 1 s.
 const MARGIN: u64 = 250;
 
-/// Returns how long the server waits for the vote of a node with a lease, after its last message.
+/// Returns how long after a node's last message the server waits for its lease to expire.
 pub fn silent(heartbeat: Millis) -> Millis {
     millis(times(heartbeat, 15) / 10)
 }
 
-/// Returns the longest heartbeat with which the server gives up a silent node a second before `limit`.
+/// Returns the longest heartbeat with which the server times out a silent node at least a second before `limit`.
 pub fn heartbeat_within(limit: Millis) -> Millis {
     millis(u64::from(limit.0.saturating_sub(1_000)) * 10 / 15)
 }
 
-/// Returns the heartbeat to use if one of at most `longest` is wanted.
+/// Returns a usable heartbeat that does not exceed `longest`.
 ///
-/// If that is less than usual for `timeout`, its lease is shorter than `timeout`. A lease just above it would hardly ever allow a poll.
+/// A value slightly below the usual heartbeat would leave almost no [`poll_window`]. It is therefore rounded down until its lease is
+/// shorter than `timeout`, so that the rule for short leases applies.
 pub fn usable_heartbeat(longest: Millis, timeout: Millis) -> Millis {
     if u64::from(longest.0) >= four_fifths(timeout) {
         return longest;
@@ -84,7 +86,7 @@ pub fn silent_c(heartbeat: Millis) -> Millis {
     millis(times(heartbeat, 33) / 10)
 }
 
-/// Returns how long a C node keeps its vote after its last message, if its daemon runs. Includes a margin.
+/// Returns how long after its last message a C node can keep the vote while its daemon is running, including a margin.
 pub fn running_c(heartbeat: Millis) -> Millis {
     millis(times(heartbeat, 23) / 10)
 }
@@ -101,19 +103,19 @@ pub fn membership(heartbeat: Millis) -> Millis {
     millis(times(heartbeat, 4))
 }
 
-/// Returns three times the timeout of a node with this heartbeat. A node with a longer `sync_timeout` prevents a vote without a lease.
+/// Returns the longest `sync_timeout` that a proof allows for on a node with this heartbeat, which is three times its timeout.
 pub fn longest_sync_timeout(heartbeat: Millis) -> Millis {
     millis(times(heartbeat, 15) / 4)
 }
 
-/// Returns how long votequorum may need to count a withdrawal in a ring of several nodes.
+/// Returns how long a withdrawal may take to affect the quorum of a ring with several nodes, including a margin.
 ///
-/// Without the token, it counts only in the next ring, which begins after `ring_time`. Includes a margin.
+/// If the token is lost, votequorum only recalculates the quorum in the next ring, which starts after `ring_time`.
 pub fn without_token(ring_time: Millis) -> Millis {
     millis(times(ring_time, 11) / 10).min(LONGEST_WITHOUT_TOKEN)
 }
 
-/// Limit of [`without_token`], so that a client cannot occupy the server for long. It covers a `token` of 80 s.
+/// Upper limit for [`without_token`], so that a client cannot make the server wait indefinitely. It is enough for a `token` of 80 s.
 pub const LONGEST_WITHOUT_TOKEN: Millis = Millis(200_000);
 
 /// Returns how long after an answered echo request a node sends the next one.
@@ -124,7 +126,7 @@ pub fn echo(heartbeat: Millis) -> Millis {
     Millis(every.min(heartbeat.0 / 2).max(1))
 }
 
-/// Returns the time without a message after which a node with a lease counts as out of reach: it has missed an echo.
+/// Returns how long a node with a lease can be silent before it has missed an echo and is considered unreachable.
 pub fn missed_echo(heartbeat: Millis) -> Millis {
     millis(times(echo(heartbeat), 2))
 }

@@ -12,7 +12,7 @@ pub struct LeftVote {
     pub(super) cast_at: Time,
     /// Heartbeat and time of renewal of each lease, by the host name of the server.
     pub(super) leases: BTreeMap<String, (Millis, Time)>,
-    /// The server that has given each lease. Earlier releases have not stored that.
+    /// Identity of the server that granted each lease. Empty in records from older releases.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(super) identities: BTreeMap<String, ServerIdentity>,
 }

@@ -58,7 +58,7 @@ struct VoteMemory {
 /// Format version. Increase it for every change that an older program would misread.
 const VERSION: u64 = 3;
 
-/// Version of 4.0.0-alpha.1. It was written during operation and does not say when.
+/// Format of 4.0.0-alpha.1, which wrote the file while running and included no timestamp. It is still read after an upgrade.
 const UNDATED_VERSION: u64 = 1;
 
 impl Memory {
@@ -109,7 +109,7 @@ impl Memory {
         parse_stored(text, &[UNDATED_VERSION, VERSION])
     }
 
-    /// Adds the boot and the time at which the last server stopped, if the file does not contain them.
+    /// Fills in the boot id and the time of the last stop, if the file does not contain them.
     #[must_use]
     pub fn or_saved(self, boot_id: &str, at: Time) -> Self {
         if self.version != UNDATED_VERSION {
@@ -138,7 +138,7 @@ impl Memory {
         !self.clusters.is_empty()
     }
 
-    /// Whether the state names another server than the one with this identity.
+    /// Whether the state was saved by a server with a different identity.
     pub fn is_of_other_server(&self, identity: Option<u64>) -> bool {
         self.identity
             .is_some_and(|saved| saved != identity.unwrap_or(WITHOUT_CERTIFICATES))

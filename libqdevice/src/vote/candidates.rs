@@ -7,9 +7,9 @@ use std::collections::BTreeSet;
 /// Partition that an algorithm prefers, and why.
 pub(super) type Choice<'a, 'v> = Option<(&'a Partition<'v>, VoteReason)>;
 
-/// Configured nodes, as the connected nodes and those of the last winning partition have reported them.
+/// The node lists reported by the connected nodes and by the members of the last winning partition.
 ///
-/// The lists of the winners outlast the connections. Those nodes may be quorate by their own list, without the server.
+/// The winners' lists are kept after they disconnect, because their own list may make them quorate without the server.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
 pub(super) struct WinnerLists(Vec<Reported>);
 
@@ -21,9 +21,9 @@ struct Reported {
 }
 
 impl WinnerLists {
-    /// Remembers the winners of a decision, and the lists that the connected nodes report now.
+    /// Records the winners of a decision and the current node lists of all connected nodes.
     ///
-    /// `active` is the partition that was chosen last. It may have had no use for the vote then, and serve with it now.
+    /// `active` is the partition that was chosen last. If it could not use the vote at the time, it becomes the winner once it is quorate.
     pub(super) fn update(&mut self, finding: &Finding, active: &BTreeSet<NodeId>, view: View<'_>) {
         self.follow_connections(view);
         if let Finding::Partition { nodes, .. } = finding {
@@ -51,7 +51,7 @@ impl WinnerLists {
 
     fn set_winners(&mut self, nodes: &BTreeSet<NodeId>, view: View<'_>) {
         let mut connected = view.members().filter(|(node, _)| nodes.contains(node));
-        // A partition that gets the vote for lack of a better one does not serve.
+        // A partition that cannot use the vote does not become quorate, so keep the previous winners.
         if connected.all(|(_, member)| member.cannot_use_vote) {
             return;
         }
@@ -60,10 +60,10 @@ impl WinnerLists {
         }
     }
 
-    /// Stores the new lists of connected nodes.
+    /// Stores the node lists that the connected nodes have changed.
     ///
-    /// A reload reaches the whole ring. So a changed list also replaces the same old list of disconnected members that it still
-    /// has. Otherwise their old list would block the vote after their qdevice has missed a proper change.
+    /// A reload applies to the whole ring, so the change is also applied to disconnected members that had the same old list and are still
+    /// in the new one. Otherwise a daemon that was down during the reload would block the vote with its outdated list.
     fn copy_reported_lists(&mut self, view: View<'_>) {
         for at in 0..self.0.len() {
             let Some(member) = view.member(self.0[at].node) else {
@@ -71,7 +71,7 @@ impl WinnerLists {
             };
             let reported = member.config.ids();
             let is_unchanged = reported.iter().eq(&self.0[at].list);
-            // A node that has just connected reports its ring next.
+            // For a node that has only just connected, wait until it has reported its ring too.
             if reported.is_empty() || member.membership.is_empty() || is_unchanged {
                 continue;
             }
@@ -108,7 +108,7 @@ impl WinnerLists {
             let (winner, _) = choose(&usable).or_else(|| choose(&competing))?;
             winner.clone()
         };
-        // Step 5 of the argument in docs/design/safety.md.
+        // See "Larger clusters" in docs/design/safety.md.
         debug_assert!(
             !self.has_rival(&winner, all, view),
             "no partition gets the vote if other nodes have another list and may be quorate by it"
@@ -123,9 +123,9 @@ impl WinnerLists {
         Some((winner, reason))
     }
 
-    /// Whether nodes outside a partition have another list, by which they may be quorate without the vote.
+    /// Whether nodes outside `partition` use a different node list, under which they may be quorate without the vote.
     ///
-    /// The server knows that of the last winners, and of a partition that has all nodes of its list.
+    /// The server checks the last winners, and any partition that contains every node of its own list.
     fn has_rival(&self, partition: &Partition<'_>, all: &[Partition<'_>], view: View<'_>) -> bool {
         let is_last_winner_rival = self
             .0
@@ -139,9 +139,9 @@ impl WinnerLists {
     }
 }
 
-/// Whether this list differs from that of a partition, and a majority of its nodes may use it outside that partition.
+/// Whether `list` differs from the partition's node list, and a majority of its nodes may be using it outside the partition.
 ///
-/// Lists without a common node belong to different clusters that only share their name.
+/// Lists without a common node are ignored, because they belong to different clusters that happen to share a name.
 fn is_rival<'a>(
     list: impl IntoIterator<Item = &'a NodeId, IntoIter: Clone>,
     partition: &Partition<'_>,
@@ -163,12 +163,12 @@ fn is_rival<'a>(
         })
 }
 
-/// Whether a node is quorate in a ring of just these nodes.
+/// Whether `member` is quorate in a ring that consists of exactly these nodes.
 fn serves_in(member: &Member, nodes: &BTreeSet<NodeId>) -> bool {
     member.quorate == Some(Quorate::Yes) && member.membership.ids() == nodes
 }
 
-/// Whether a partition consists of just the nodes in the lists of its members.
+/// Whether a partition contains exactly the nodes that its members have configured.
 fn is_complete(partition: &Partition<'_>, view: View<'_>) -> bool {
     members(partition, view).all(|member| member.config.ids() == partition.ids)
 }

@@ -58,7 +58,7 @@ pub struct Member {
     pub cannot_use_vote: bool,
     /// Quorum state that the node last told its applications. `None` until reported.
     pub quorate: Option<Quorate>,
-    /// Time after which the node has missed an echo. `None` for a C node, which is silent for a whole heartbeat anyway.
+    /// Time after which the node has missed an echo. `None` for a C node, which sends only one message per heartbeat.
     pub silent_after: Option<Time>,
 }
 
@@ -122,7 +122,7 @@ impl<'a> View<'a> {
         }
     }
 
-    /// Whether the subject's partition has gained or lost its use for the vote since the last report.
+    /// Whether the subject's new report changes [`Member::cannot_use_vote`].
     pub(super) fn changes_use_of_vote(self) -> bool {
         match (self.stored.get(&self.subject), self.reported) {
             (Some(old), Some(new)) => old.cannot_use_vote != new.cannot_use_vote,

@@ -1,39 +1,39 @@
-//! A node's announcement of its arbiters to the others: in a [`Relay`](super::Relay) message, and through corosync.
+//! Announcements, in which the nodes tell each other about their arbiters through corosync or a [`Relay`](super::Relay) message.
 
 use crate::base::{Millis, NodeId, ServerIdentity};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv6Addr;
 
-/// Arbiter that the nodes count.
+/// An arbiter's host name and identity.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Arbiter {
     /// Name in corosync.conf.
     pub host: String,
-    /// Unknown if the node has not reached the server yet, and in agreements of earlier releases on an anonymous one. Any server
-    /// with this name then counts.
+    /// The server's identity. If it is unknown, any server with this name is accepted. This is the case until a node has reached the
+    /// server, and for anonymous servers in agreements stored by older releases.
     #[serde(default, skip_serializing_if = "ServerIdentity::is_unknown")]
     pub id: ServerIdentity,
 }
 
-/// Arbiters whose votes count. Each node stores the agreement and counts by it.
+/// The arbiters whose votes the nodes have agreed to use. Each node stores a copy.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
 pub struct Agreement {
-    /// Number of times that an administrator has let the present nodes decide without the absent ones.
+    /// Number of takeovers, in which the nodes replaced the agreement without the consent of absent nodes.
     pub take_overs: u64,
-    /// Number of changes since then.
+    /// Number of steps since the last takeover.
     pub step: u64,
-    /// The vote needs more than half of the arbiters of each set. Two sets during a change, the new one last.
+    /// Sets of arbiters, each of which must provide a majority for the vote. During a change there are two, with the new one last.
     ///
-    /// Empty if the nodes have not agreed: each of them then counts the arbiters in its corosync.conf.
+    /// Empty if the nodes have not agreed, in which case each uses the arbiters in its own corosync.conf.
     pub sets: Vec<BTreeSet<Arbiter>>,
-    /// Names of arbiters that a take-over has replaced. The nodes stay connected to them until all nodes know of it, because
-    /// a node that returns may have no other arbiter.
+    /// Names of the arbiters that a takeover has replaced. The nodes keep connecting to them until all nodes know of the takeover, because
+    /// a returning node may have no other way to learn of it.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub former: BTreeSet<String>,
 }
 
-/// Announcement of a node to all others.
+/// The state that a node announces to all other nodes.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
 #[expect(
     clippy::struct_excessive_bools,
@@ -46,9 +46,9 @@ pub struct Announcement {
     pub nodes: BTreeSet<NodeId>,
     /// Arbiters in corosync.conf.
     pub wanted: BTreeSet<Arbiter>,
-    /// Whether the node keeps its vote if the wanted arbiters count too.
+    /// Whether the node can add the `wanted` arbiters to the agreement without losing its vote.
     pub is_ready: bool,
-    /// Whether the arbiters of the agreement answer the node.
+    /// Whether the node is connected to a majority of the agreed arbiters.
     pub has_agreed_arbiters: bool,
     pub heartbeat: Millis,
     /// Agreement that the node has stored.
@@ -59,20 +59,20 @@ pub struct Announcement {
     /// Whether the node cannot become quorate without all other nodes, even with the vote and after a restart of corosync.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub waits_for_all: bool,
-    /// Name of the cluster on this node. Empty for programs of d4d93e5.
+    /// The node's cluster name. Empty if it runs an older release that does not send one.
     #[serde(default)]
     pub cluster: String,
-    /// Random numbers of the server processes that judge the node. Only while another node may be judged elsewhere.
+    /// Random process numbers of the node's servers. They are only sent while another node may be using different servers.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub runs: BTreeSet<u64>,
-    /// Random number of the server process behind each connected name in corosync.conf. Only until these arbiters are agreed,
-    /// and while a node is joining.
+    /// Random process number of each connected server in corosync.conf, by host name. They are only sent until these arbiters are agreed,
+    /// or while a node is joining.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub processes: BTreeMap<String, u64>,
     /// Whether the node waits after `join`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_joining: bool,
-    /// Whether a joining node must wait for a later value of `processes`. Earlier releases have none to wait for.
+    /// Whether `processes` is still incomplete, so that a joining node must wait. Defaults to false, because older releases never send it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub lacks_processes: bool,
 }
@@ -122,12 +122,12 @@ impl Announcement {
         sets.all(|set| !set.is_empty()) && hosts.all(is_name)
     }
 
-    /// Whether the node is known to have another cluster name than this one.
+    /// Whether the node has announced a cluster name other than `cluster`.
     pub fn has_other_name(&self, cluster: &str) -> bool {
         !self.cluster.is_empty() && self.cluster != cluster
     }
 
-    /// Whether one name leads the two nodes to different servers. Copies of a server have the same identity.
+    /// Whether the same host name leads the two nodes to different servers. This compares processes, because clones share an identity.
     pub fn reaches_other_server(&self, other: &Self) -> bool {
         self.processes.iter().any(|(host, process)| {
             let mut of_other = other.processes.iter();
@@ -135,7 +135,7 @@ impl Announcement {
         })
     }
 
-    /// Whether just the arbiters in the node's corosync.conf count.
+    /// Whether the node's active arbiters are exactly those in its corosync.conf.
     pub fn counts_wanted(&self) -> bool {
         self.agreement
             .sets
@@ -152,7 +152,7 @@ impl Announcement {
 
 /// Whether two sets have the same arbiters. An unknown identity matches.
 pub fn is_same(first: &BTreeSet<Arbiter>, second: &BTreeSet<Arbiter>) -> bool {
-    // Every event of a node compares its sets, and they are nearly always equal. A set can have two spellings of one name.
+    // Try plain equality first, because this runs on every event. Otherwise check both directions, as a set may spell one name in two ways.
     first == second
         || first.len() == second.len() && includes(first, second) && includes(second, first)
 }
@@ -162,11 +162,11 @@ fn includes(set: &BTreeSet<Arbiter>, part: &BTreeSet<Arbiter>) -> bool {
         .all(|wanted| set.iter().any(|known| known.is(&wanted.host, wanted.id)))
 }
 
-/// Whether two texts spell one name or address. Capitals and a trailing dot make no difference.
+/// Whether two strings are the same host name or address, ignoring case and a trailing dot.
 ///
-/// Announcements and agreements keep each spelling, because nodes of earlier releases compare the texts.
+/// Announcements and agreements preserve the original spelling, because older releases compare the strings exactly.
 pub fn is_same_host(first: &str, second: &str) -> bool {
-    // Every event of a node compares its arbiters, so the usual cases parse nothing.
+    // This runs on every event, so avoid parsing in the common cases.
     if first == second {
         return true;
     }

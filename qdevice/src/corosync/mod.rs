@@ -35,7 +35,7 @@ pub trait Corosync {
     fn register(&mut self, name: &str)
     -> impl Future<Output = Result<Registration, RegisterFault>>;
 
-    /// Ends the vote of the last process without a poll, by registering the device anew.
+    /// Clears the previous process's vote without a poll, by registering the device again.
     fn end_old_vote(&mut self) -> impl Future<Output = Result<(), RegisterFault>>;
 
     /// Sets whether a partition with the device's vote is quorate without a majority: only with [`MasterWins::On`].
@@ -64,7 +64,7 @@ pub trait Corosync {
     /// Returns success if there is none, or if [`cast`](Self::cast) was called since.
     fn settle(&mut self) -> impl Future<Output = Result<(), CsError>>;
 
-    /// Lets votequorum stop waiting for all nodes. Does not wait for corosync, and only logs a failure.
+    /// Tells votequorum to stop waiting for all nodes. Does not wait for corosync, and only logs a failure.
     fn cancel_wait_for_all(&mut self);
 
     /// Attaches a line about the vote to the device, if corosync can show it. An empty line removes it.
@@ -136,7 +136,7 @@ pub enum Event {
     Config(CmapSnapshot),
     /// The process group has changed, and has members on these nodes.
     Group(BTreeSet<NodeId>),
-    /// The daemon of this node has left the process group while its corosync was running. [`Event::Group`] follows.
+    /// The daemon on the given node has left the process group while its corosync was running. [`Event::Group`] follows.
     DaemonEnded(NodeId),
     /// A member of the process group has sent a text.
     Announced {

@@ -15,12 +15,12 @@ use libqdevice::notify::lines;
 use libqdevice::report::Health;
 use tokio::sync::mpsc;
 
-/// Connection of the command that has given the last order of one kind. Nothing is sent on it.
+/// Connection to the tool that last requested a takeover or a forced vote. It is only kept open to detect when the tool exits.
 #[derive(Debug, Default)]
 pub(crate) struct Order(Option<mpsc::Sender<String>>);
 
 impl Order {
-    /// Waits until the command has ended. Returns once for each order.
+    /// Waits until the tool has exited. Completes only once per request.
     pub(super) async fn ended(&mut self) {
         match &self.0 {
             Some(connection) => connection.closed().await,
@@ -133,7 +133,7 @@ impl<C: Corosync> Hub<'_, C> {
     }
 }
 
-/// Accepts an order, and keeps its connection open.
+/// Accepts a request and keeps its connection open.
 fn attach(question: Question) -> Order {
     let (connection, lines) = mpsc::channel(1);
     question.answer_lines(lines);

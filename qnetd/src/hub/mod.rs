@@ -63,7 +63,7 @@ pub(crate) struct Hub {
     actions: Vec<Action>,
 }
 
-/// The hub, as the main loop and the connections share it. They run in one thread, so nobody waits for the lock.
+/// Handle through which the main loop and the connections share the hub. They all run on one thread, so the lock is never contended.
 #[derive(Clone)]
 pub(crate) struct SharedHub(Arc<Mutex<Hub>>);
 
@@ -77,7 +77,7 @@ struct Client {
     slot: Option<connection_limit::Slot>,
 }
 
-/// The connection's side of a client.
+/// The state that a connection's task receives when the hub accepts its client.
 pub(crate) struct Admitted {
     pub(crate) peer: PeerId,
     pub(crate) mailbox: mailbox::Receiver,
@@ -157,12 +157,12 @@ impl Hub {
         &self.server
     }
 
-    /// Returns an empty share of the memory for messages.
+    /// Returns a new, empty share of the memory budget for messages.
     pub(crate) fn memory_share(&self) -> MemoryShare {
         self.memory_budget.share()
     }
 
-    /// Answers the question of a tool.
+    /// Answers a request from the local socket.
     pub(crate) fn answer(&mut self, question: Question, hooks: &HookControl) {
         let query = Query {
             line: question.line(),
@@ -191,7 +191,7 @@ impl Hub {
         }
     }
 
-    /// Handles a message of another thread.
+    /// Handles a message from another thread.
     pub(crate) fn take(&mut self, incoming: Incoming<HubRequest>) {
         match incoming {
             Incoming::Request(request) => {
@@ -286,7 +286,7 @@ impl Hub {
         self.alarm
     }
 
-    /// Returns what notifies the main loop that it must set its alarm again.
+    /// Returns the notifier that wakes the main loop when it needs to set an earlier alarm.
     pub(crate) fn earlier(&self) -> Arc<Notify> {
         Arc::clone(&self.earlier)
     }
@@ -350,7 +350,7 @@ impl Hub {
             Action::Tell(notice) => {
                 let (level, facts) = notice.facts();
                 match facts.node_name {
-                    // Behind the words of the C program, which scripts may search for.
+                    // Append the name, so that scripts that search for the C program's message still match.
                     Some(name) => tell_of(level, &facts, &format_args!("{notice} (name {name})")),
                     None => tell_of(level, &facts, &notice),
                 }
@@ -378,7 +378,7 @@ impl Hub {
         None
     }
 
-    /// Sends a message without waiting. Fails if it is too long, or if the connection has not run for a long time.
+    /// Queues a message without blocking. Fails if the message is too long or the connection's queue is full.
     fn send(&mut self, peer: PeerId, message: &Message) -> Option<Event> {
         let client = self.clients.get(&peer)?;
         let sent = match message.encode(self.limits.send) {

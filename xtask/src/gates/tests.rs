@@ -82,7 +82,7 @@ fn sizes_count_code_after_the_tests() {
     let code = |lines| TESTS_ELSEWHERE.to_owned() + &"const _: () = ();\n".repeat(lines);
     trial.finds("qnetd/src/a.rs", &code(500), &code(501), "a.rs: 501 lines");
     let guard = "libqdevice/src/client/guard/mod.rs";
-    trial.finds(guard, &code(560), &code(561), "mod.rs: 561 lines");
+    trial.finds(guard, &code(590), &code(591), "mod.rs: 591 lines");
 }
 
 #[test]

@@ -1,10 +1,10 @@
-//! A node's part in the agreement: what it hears, stores and announces.
+//! Runs the agreement protocol on a node by receiving, storing and sending announcements.
 //!
-//! Announcements take two ways. A process group of corosync reaches the nodes of the ring, with any server or none. The relays of
-//! the servers also work during a split.
+//! Announcements travel over two channels. A corosync process group reaches the members of the ring without needing a server, whereas the
+//! servers' relays also work during a split.
 //!
-//! The order makes the agreement safe: store it, withdraw a vote that no longer counts, then tell the others. The guard holds
-//! announcements back until votequorum has accepted the withdrawal.
+//! Safety depends on the order of three steps: the node stores a new agreement, withdraws any vote that is not valid under it, and only
+//! then announces it. The guard holds announcements back until votequorum has accepted the withdrawal.
 
 use super::consensus::{Consensus, StoredAgreement};
 use super::outsiders::Outsiders;
@@ -18,11 +18,11 @@ use crate::client::local::{Agreed, Local};
 use crate::wire::{Announcement, Relay};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The node's part in the agreement.
+/// State of the agreement protocol on this node.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(in crate::client) struct Agreeing {
     consensus: Consensus,
-    /// Sessions whose servers have told their identity.
+    /// Relays of the connected servers that have sent their identity, by link.
     channels: BTreeMap<usize, Channel>,
     /// `None` until this node has joined the process group.
     group: Option<Channel>,
@@ -31,16 +31,16 @@ pub(in crate::client) struct Agreeing {
     /// Whether the last attempt to store the current state has failed.
     cannot_store: bool,
     outsiders: Outsiders,
-    /// Number of the first announcement since the guard has begun to [probe the ring](Guard::probe_ring).
+    /// Number of the first announcement sent after the guard started to [probe the ring](Guard::probe_ring).
     probe: u64,
-    /// Whether a take-over is due, and has yet to store its agreement.
+    /// Whether a takeover has finished waiting, but its agreement has not been stored yet.
     is_replacing: bool,
 }
 
-/// The relay of one session, or the process group.
+/// A channel for announcements, which is either a server's relay or the process group.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
 struct Channel {
-    /// Number of the last announcement that the server has got.
+    /// Number of the last announcement sent on this channel.
     told: Option<u64>,
     /// Other nodes that are connected to the server.
     nodes: BTreeSet<NodeId>,
@@ -94,17 +94,18 @@ impl Agreeing {
             .any(|channel| channel.nodes.contains(&node))
     }
 
-    /// Returns the other nodes that are connected to a server. `None` if it has not told this node.
+    /// Returns the other nodes that are connected to a server, or `None` if the server has not reported them.
     pub(in crate::client) fn nodes_at(&self, server: usize) -> Option<&BTreeSet<NodeId>> {
         Some(&self.channels.get(&server)?.nodes)
     }
 
-    /// Whether too few arbiters of the agreement are connected.
+    /// Whether the node is not connected to a majority of the agreed arbiters.
     pub(super) const fn has_lost_arbiters(&self) -> bool {
         !self.consensus.own().has_agreed_arbiters
     }
 
-    /// Returns the servers that count. A newer agreement of the other nodes counts too, even if this node cannot store it.
+    /// Returns the sets of arbiters of which the vote needs a majority. They include those of a newer agreement announced by another node,
+    /// even if this node has not been able to store it.
     pub(in crate::client) fn quorum(&self, servers: &Servers, guard: &Guard) -> Quorum {
         let own = &self.consensus.own().agreement.sets;
         let newer = self
@@ -132,7 +133,7 @@ impl Agreeing {
         }
     }
 
-    /// Returns the members of the ring that are neither in the process group nor at a relay, while a change waits for them.
+    /// Returns the ring members that are holding up a change of arbiters, because neither the process group nor a relay reaches them.
     fn unheard_members(&self, local: &Local) -> BTreeSet<NodeId> {
         let consensus = &self.consensus;
         if consensus.own().counts_wanted()
@@ -149,7 +150,7 @@ impl Agreeing {
             .collect()
     }
 
-    /// Whether the node is quorate, and has the vote of the arbiters that it has counted so far.
+    /// Whether the node is quorate and holds grants from a majority of its current arbiters.
     fn is_serving(&self, servers: &Servers, turn: &Turn<'_>) -> bool {
         let sets = &self.consensus.own().agreement.sets;
         let quorum = if sets.is_empty() {
@@ -185,17 +186,17 @@ impl Agreeing {
         }
     }
 
-    /// Begins or ends the attempts to store the arbiters in corosync.conf as the agreement.
+    /// Starts or stops trying to replace the agreement with the arbiters in corosync.conf.
     pub(super) const fn set_replacing(&mut self, is_replacing: bool) {
         self.is_replacing = is_replacing;
     }
 
-    /// Stops giving way to nodes that get a vote under another cluster name.
+    /// Lets this node vote again after it has deferred to nodes that use a different cluster name.
     pub(super) fn stop_yielding(&mut self) {
         self.consensus.stop_yielding();
     }
 
-    /// Handles a message from the relay of this turn's server.
+    /// Handles a relay message from the server `turn.server`.
     pub(in crate::client) fn on_relay(
         &mut self,
         relay: &Relay,
@@ -238,7 +239,7 @@ impl Agreeing {
         };
         self.cannot_store = !is_stored;
         if is_stored {
-            // If the old arbiters have returned meanwhile, the old agreement is stored again.
+            // A takeover is abandoned if the old arbiters returned during the write. The next step then stores the old agreement again.
             if !is_take_over || self.has_lost_arbiters() {
                 self.consensus.adopt(state.agreement.clone());
             }
@@ -249,7 +250,7 @@ impl Agreeing {
         }
     }
 
-    /// Follows the agreement with the links, and updates this node's announcement.
+    /// Opens and closes links to match the agreement, and updates this node's announcement.
     pub(in crate::client) fn update(&mut self, servers: &mut Servers, turn: &mut Turn<'_>) {
         servers.follow(&self.consensus.own().agreement, turn);
         self.channels
@@ -260,7 +261,7 @@ impl Agreeing {
         let mut own = Announcement {
             nodes: config.nodes.ids().collect(),
             wanted: servers.wanted(turn.guard),
-            // Without a server's identity, the first agreement would count any server with this name.
+            // The first agreement waits for a server's identity, because it would otherwise accept any server with the same name.
             is_ready: !old.agreement.sets.is_empty() || !self.channels.is_empty(),
             has_agreed_arbiters: true,
             heartbeat: config.heartbeat,
@@ -278,13 +279,14 @@ impl Agreeing {
         }
         own.lacks_processes = !is_asked || !servers.has_reached_all_running(turn.now);
         if self.consensus.may_be_judged_apart() {
-            // By then, the other nodes have noticed a restart of the same server.
+            // Only report connections this old, so that a restart that other nodes have not noticed yet is not mistaken
+            // for a second server.
             let age = vote_times::silent(self.consensus.longest_heartbeat());
             if let Some(runs) = servers.runs(age, turn.now) {
                 own.runs = runs;
             }
         }
-        // While the agreement is as in corosync.conf, the state of the connections does not matter to others.
+        // The other nodes only need to know about this node's connections while the agreement differs from corosync.conf.
         if !own.counts_wanted() {
             let quorum = self.quorum(servers, turn.guard);
             let has_vote = quorum.suffice(|server| turn.is_backed_by(server));
@@ -318,7 +320,7 @@ impl Agreeing {
             self.probe = self.consensus.own().number;
         }
         if !self.has_lost_arbiters() {
-            // The old arbiters have returned before the take-over.
+            // Cancel any takeover, because the old arbiters are reachable again.
             self.is_replacing = false;
         }
         if turn.timers.take_expired(Timer::Announce, turn.now) {
@@ -368,5 +370,5 @@ impl Agreeing {
     }
 }
 
-/// Interval between announcements while the nodes do not agree, or a probe is under way. A server or corosync may have discarded one.
+/// Interval at which announcements are repeated while the nodes disagree or a probe is pending, in case one has been dropped.
 const REPEAT_INTERVAL: Millis = Millis(10_000);

@@ -1,25 +1,24 @@
-//! Agreement of the nodes on the arbiters whose votes count.
+//! The protocol by which the nodes agree on their arbiters.
 //!
-//! A node that decided alone could count other arbiters than a node that it does not see. Both could then have the vote. So
-//! the nodes change the agreement step by step, as Raft changes its members:
+//! If each node chose its arbiters independently, two partitions could get the vote from different ones. The nodes therefore change
+//! arbiters in numbered steps, much like Raft's joint consensus:
 //!
-//! - A node takes the next step only when all configured nodes have stored the current agreement. So two nodes are never more
-//!   than one step apart.
-//! - Between an old and a new set of arbiters is a step with both: the vote then needs more than half of each. So two
-//!   agreements that are one step apart have a set in common.
-//! - A node stores only one agreement for each step. So it does not matter which node takes the step, or whether several do.
+//! - A node takes the next step only when all configured nodes have stored the current one, so no two nodes are more than one step apart.
+//! - Between the old and the new set of arbiters, there is a joint step in which the vote needs a majority of both. Consecutive steps
+//!   therefore always have a set in common.
+//! - A node stores only one agreement per step, so it does not matter which node takes a step first, or whether several do so at once.
 //!
-//! A take-over begins anew, on the word of an administrator. A node follows it as soon as it hears of it.
+//! An administrator can order a takeover, which starts a new sequence of steps. Other nodes adopt it as soon as they learn of it.
 //!
-//! Before the first agreement, and while a node takes no part, each node counts the arbiters in its corosync.conf. This is
-//! what nodes of earlier releases do. If those turn out to be different servers, the list of the lowest node counts.
+//! Before the first agreement, or while any node does not support the protocol, each node uses the arbiters in its own corosync.conf. If
+//! these turn out to be different servers, the first agreement takes the list of the node with the lowest id.
 
 use crate::base::{Millis, NodeId};
 use crate::wire::{Agreement, Announcement, Arbiter, is_same, is_same_host};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Knowledge of a node about the agreement.
+/// One node's view of the agreement, including the announcements that it has received.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(in crate::client) struct Consensus {
     node: NodeId,
@@ -27,14 +26,14 @@ pub(in crate::client) struct Consensus {
     own: Announcement,
     /// Latest announcements of the other nodes.
     heard: BTreeMap<NodeId, Announcement>,
-    /// Connected nodes that take no part, because they run an earlier release or the C program.
+    /// Connected nodes that do not support the agreement, because they run the C program or an older release.
     silent: BTreeSet<NodeId>,
     /// Last known heartbeat intervals of the other nodes.
     heartbeats: BTreeMap<NodeId, Millis>,
-    /// Members of the process group. Their announcements are current.
+    /// Members of the process group, whose announcements are known to be up to date.
     together: BTreeSet<NodeId>,
     yields_to: BTreeSet<NodeId>,
-    /// Whether this node is quorate, and has the vote of the arbiters that it counts.
+    /// Whether this node is quorate and has the vote of its active arbiters.
     is_serving: bool,
 }
 
@@ -46,13 +45,13 @@ pub struct StoredAgreement {
     pub number: u64,
     /// Last known heartbeat intervals of the other nodes.
     pub heartbeats: BTreeMap<NodeId, Millis>,
-    /// Lower nodes that get a vote under another cluster name. This node then casts none.
+    /// Nodes with a lower id that get a vote under a different cluster name. This node casts no vote while there are any.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub yields_to: BTreeSet<NodeId>,
 }
 
 impl StoredAgreement {
-    /// Whether both differ at most in the number of announcements.
+    /// Whether both are equal, ignoring the announcement number.
     pub(super) fn is_same(&self, other: &Self) -> bool {
         (&self.agreement, &self.heartbeats, &self.yields_to)
             == (&other.agreement, &other.heartbeats, &other.yields_to)
@@ -60,8 +59,8 @@ impl StoredAgreement {
 }
 
 impl Consensus {
-    /// Creates the state of a node that has just started. `number` must be greater than that of all its earlier
-    /// announcements; the time will do.
+    /// Creates the state of a node that has just started. `number` must exceed the numbers of all its earlier
+    /// announcements, so the current time is a suitable value.
     pub(super) fn new(node: NodeId, number: u64, stored: StoredAgreement) -> Self {
         Self {
             node,
@@ -95,12 +94,12 @@ impl Consensus {
         self.heard.keys().copied()
     }
 
-    /// Returns the connected nodes that take no part.
+    /// Returns the connected nodes that do not support the agreement.
     pub(in crate::client) const fn silent(&self) -> &BTreeSet<NodeId> {
         &self.silent
     }
 
-    /// Returns the lower nodes that get a vote under another cluster name.
+    /// Returns the configured nodes with a lower id that get a vote under a different cluster name.
     pub(in crate::client) fn yields_to(&self) -> impl Iterator<Item = &NodeId> {
         self.yields_to.intersection(&self.own.nodes)
     }
@@ -118,7 +117,7 @@ impl Consensus {
         self.yields_to.clear();
     }
 
-    /// Whether another node may get its vote from servers that do not know of this one.
+    /// Whether another node may be getting its vote independently of this one, from other servers or under another cluster name.
     pub(super) fn may_be_judged_apart(&self) -> bool {
         let is_open = self.own.agreement.sets.is_empty();
         self.others().any(|peer| {
@@ -147,7 +146,7 @@ impl Consensus {
         self.own.number += 1;
     }
 
-    /// Counts by an agreement that this node has stored.
+    /// Switches to an agreement, which must already have been stored.
     pub(super) fn adopt(&mut self, agreement: Agreement) {
         self.announce(Announcement {
             agreement,
@@ -155,7 +154,7 @@ impl Consensus {
         });
     }
 
-    /// Returns the state to store with this agreement, or with the current one.
+    /// Returns the state to write to disk, containing the agreement `next` or else the current one.
     pub(super) fn to_store(&self, next: Option<Agreement>) -> StoredAgreement {
         StoredAgreement {
             agreement: next.unwrap_or_else(|| self.own.agreement.clone()),
@@ -165,7 +164,7 @@ impl Consensus {
         }
     }
 
-    /// Handles the announcement of another node. Ignores an old one that has taken a longer way.
+    /// Handles another node's announcement, unless a newer one has already arrived over a different channel.
     pub(super) fn hear(&mut self, node: NodeId, announcement: Announcement) {
         let known = self.heard.get(&node);
         if node == self.node || known.is_some_and(|known| known.number >= announcement.number) {
@@ -181,7 +180,8 @@ impl Consensus {
         self.heard.insert(node, announcement);
     }
 
-    /// Handles the departure of a node. It may return without its stored number, and with another clock.
+    /// Accepts any announcement number from a node that has left, because it may return without its stored number and
+    /// with a different clock.
     pub(super) fn expect_new_numbers(&mut self, node: NodeId) {
         if let Some(known) = self.heard.get_mut(&node) {
             known.number = 0;
@@ -198,7 +198,7 @@ impl Consensus {
         self.together = members;
     }
 
-    /// Handles a connected node that takes no part.
+    /// Records that a connected node does not support the agreement.
     pub(super) fn note_silent(&mut self, node: NodeId) {
         self.heard.remove(&node);
         self.yields_to.remove(&node);
@@ -219,7 +219,7 @@ impl Consensus {
         nodes.all(|node| *node == self.node || self.heartbeats.contains_key(node))
     }
 
-    /// Whether each configured node has announced that it waits for all of these nodes.
+    /// Whether every configured node has announced that it uses `wait_for_all` with the same node list as this one.
     pub(super) fn all_wait_for_all(&self) -> bool {
         self.own.waits_for_all
             && self.own.nodes.iter().all(|node| {
@@ -246,13 +246,13 @@ impl Consensus {
             .max_by_key(|agreement| rank(agreement))
     }
 
-    /// Whether returning nodes have brought an agreement that would stop this node, and that they have no use for.
+    /// Whether a higher-numbered agreement from returning nodes is a leftover that should be replaced instead of adopted.
     ///
-    /// Its number is higher only because this node has begun anew: the device was removed and set up again while they were
-    /// off. Their corosync.conf has the arbiters with which this node serves, and they do not reach those of the agreement.
+    /// This happens if the device was removed and set up again while those nodes were off, which restarts the numbering. It is recognised
+    /// by two signs: their corosync.conf lists the arbiters that this node is using, and they cannot reach the ones in their agreement.
     ///
-    /// If they still want their arbiters, this node follows, even if that costs its quorum. It may itself be the outdated one,
-    /// restored from a snapshot, while an absent node serves with the agreement. Nothing that it hears tells these cases apart.
+    /// If they are still configured with the agreement's arbiters, this node adopts the agreement even if it loses quorum as a result. It
+    /// cannot rule out that it was itself restored from a snapshot, and that an absent node is quorate under that agreement.
     fn is_obsolete(&self, agreement: &Agreement) -> bool {
         let mut holders = self
             .others()
@@ -261,7 +261,7 @@ impl Consensus {
             && self.own.counts_wanted()
             && !agreement.sets.is_empty()
             && !agreement.sets.iter().any(|set| self.is_wanted(set))
-            // A node that has reached no server yet takes its list for the agreed one, if the names are the same.
+            // A node that has not reached any server can only compare names, so it may report that its configured list is the agreed one.
             && holders.all(|peer| self.is_wanted(&peer.wanted) && (peer.counts_wanted() || !peer.has_agreed_arbiters))
     }
 
@@ -270,10 +270,10 @@ impl Consensus {
         is_same(set, &self.own.wanted)
     }
 
-    /// Whether a node has begun a change that this one does not want. Outside this ring, it may be a clone that has the consent
-    /// of another clone.
+    /// Whether `peer` has started a change to which this node has not consented. If the peer is outside this ring, it may be a clone that
+    /// obtained the consent from a clone of this node.
     ///
-    /// That step still counts this node's set, and cannot be completed without this node. So it is safe not to follow.
+    /// Ignoring the change is safe, because its joint step still includes this node's set and cannot be completed without this node.
     fn refuses(&self, peer: &Announcement) -> bool {
         let current = &self.own.agreement;
         let next = &peer.agreement;
@@ -290,7 +290,7 @@ impl Consensus {
     pub(super) fn next(&self) -> Option<Agreement> {
         let current = &self.own.agreement;
         match self.newest() {
-            // This node keeps its arbiters, so it need not wait for any lease. The returning nodes follow as after a take-over.
+            // Supersede it like a takeover. There is no need to wait for leases, because this node keeps its current arbiters.
             Some(newest) if self.is_obsolete(newest) => Some(Agreement {
                 take_overs: newest.take_overs.saturating_add(1),
                 step: 0,
@@ -325,8 +325,9 @@ impl Consensus {
         }
         let different: BTreeSet<_> = all.iter().map(|peer| &peer.agreement.sets).collect();
         if different.len() > 1 {
-            // Two nodes have taken this step at the same time. All sets count. They are sorted, so that every node stores the
-            // same step. Any of them may follow alone; if it is not the wanted one, a usual change comes next.
+            // Several nodes took this step concurrently with different results. The next step requires all of their
+            // sets, sorted so that every node stores the same list. The step after that can safely keep any one set,
+            // and a normal change follows if it is the wrong one.
             let is_open = different.iter().any(|sets| sets.is_empty());
             let sets: BTreeSet<_> = different.into_iter().flatten().cloned().collect();
             return Some(self.step_to(if is_open {
@@ -337,7 +338,7 @@ impl Consensus {
         }
         let are_ready = all.iter().all(|peer| is_ready(peer, &all));
         match (&current.sets[..], wanted_by(&all)) {
-            // A node that is still alone may not have the final list.
+            // A cluster that has only one node so far may not have its final configuration.
             ([], _) if all.len() == 1 || !are_ready => None,
             ([], Some(wanted)) => Some(self.step_to(vec![wanted])),
             ([], None) => Some(self.step_to(vec![self.wanted_by_lowest(&all)?])),
@@ -350,7 +351,7 @@ impl Consensus {
         }
     }
 
-    /// Returns these arbiters with the identities that the agreement has for them, where no node has reached them since its start.
+    /// Fills in identities from the agreement for those arbiters in `wanted` that no node has reached since it started.
     fn with_agreed_ids(&self, wanted: &BTreeSet<Arbiter>) -> BTreeSet<Arbiter> {
         let newest_first = self.own.agreement.sets.iter().rev();
         wanted
@@ -369,7 +370,7 @@ impl Consensus {
         }
     }
 
-    /// Returns the arbiters of the lowest node, if the lists differ in more than the names of the servers.
+    /// Returns the arbiters of the node with the lowest id, if the nodes use different servers and not merely different names for them.
     fn wanted_by_lowest(&self, all: &[&Announcement]) -> Option<BTreeSet<Arbiter>> {
         let runs: BTreeSet<_> = all.iter().map(|peer| &peer.runs).collect();
         let are_apart = runs.len() > 1 && runs.iter().all(|runs| !runs.is_empty());
@@ -377,7 +378,7 @@ impl Consensus {
         (are_apart && self.own.nodes.is_subset(&self.together)).then(|| lowest.wanted.clone())
     }
 
-    /// Whether all nodes that can be heard have stored the agreement and want no other one.
+    /// Whether every node that this one has heard from has stored the current agreement and is configured with its arbiters.
     pub(in crate::client) fn is_settled(&self) -> bool {
         let current = &self.own.agreement;
         let mut all = self.others().chain([&self.own]);
@@ -385,11 +386,11 @@ impl Consensus {
             && all.all(|peer| peer.agreement.number() == current.number() && peer.counts_wanted())
     }
 
-    /// Returns the agreement that counts the arbiters in this node's corosync.conf at once. An administrator has confirmed
-    /// that the absent nodes do not serve.
+    /// Returns an agreement that switches directly to the arbiters in this node's corosync.conf, without a joint step. An administrator
+    /// must have confirmed that the absent nodes are not serving.
     ///
-    /// `None` if that is not necessary: they already count, or the agreed ones answer. Also `None` while one of their names leads
-    /// a member to another server, because that member would follow.
+    /// Returns `None` if these arbiters are already active or the agreed ones are reachable. It also returns `None` while one of the names
+    /// leads to a different server on another member, because that member would adopt the agreement too.
     pub(super) fn take_over(&self) -> Option<Agreement> {
         let current = &self.own.agreement;
         let mut members = self.together.iter().filter_map(|node| self.heard.get(node));
@@ -403,10 +404,10 @@ impl Consensus {
     }
 }
 
-/// Returns the key by which an agreement replaces another one.
+/// Returns the sort key that decides which of two agreements replaces the other.
 ///
-/// Two take-overs can have one number, and share no set. The nodes cannot wait for a common step, because some of them are
-/// absent. So the sets decide, and all nodes that hear each other count the same ones.
+/// Two independent takeovers can have the same number but no set in common, and a joint step is impossible while nodes are absent. The sets
+/// themselves break the tie, so that all nodes that can communicate choose the same agreement.
 fn rank(agreement: &Agreement) -> ((u64, u64), &[BTreeSet<Arbiter>]) {
     let is_take_over = agreement.take_overs > 0 && agreement.step == 0;
     let sets = if is_take_over {
@@ -417,12 +418,13 @@ fn rank(agreement: &Agreement) -> ((u64, u64), &[BTreeSet<Arbiter>]) {
     (agreement.number(), sets)
 }
 
-/// Whether a node can count its arbiters. If a name leads another node to another server, both could get a vote in a split.
+/// Whether `node` is ready to switch to its configured arbiters. Each name must lead to the same server on all nodes, because both halves
+/// of a split could otherwise get a vote.
 fn is_ready(node: &Announcement, all: &[&Announcement]) -> bool {
     node.is_ready && !all.iter().any(|other| node.reaches_other_server(other))
 }
 
-/// Whether the nodes want other arbiters than the agreed ones, or have learned an identity only after the first agreement.
+/// Whether the agreement needs updating, because the configured arbiters differ from it or a missing identity has become known.
 fn is_new(wanted: &BTreeSet<Arbiter>, agreed: &BTreeSet<Arbiter>) -> bool {
     !is_same(wanted, agreed)
         || !wanted.iter().all(|arbiter| {
@@ -433,9 +435,9 @@ fn is_new(wanted: &BTreeSet<Arbiter>, agreed: &BTreeSet<Arbiter>) -> bool {
         })
 }
 
-/// Returns the arbiters in the corosync.conf of all nodes. `None` if they differ.
+/// Returns the arbiters that all nodes have in their corosync.conf, or `None` if their lists differ.
 ///
-/// An identity counts even if only some nodes know it. Nodes of earlier releases never announce an anonymous server.
+/// An identity is included even if only some nodes know it, because older releases never announce that a server is anonymous.
 fn wanted_by(all: &[&Announcement]) -> Option<BTreeSet<Arbiter>> {
     if !all
         .iter()
@@ -443,7 +445,7 @@ fn wanted_by(all: &[&Announcement]) -> Option<BTreeSet<Arbiter>> {
     {
         return None;
     }
-    // The spelling is that of another node, which may run an earlier release.
+    // Use another node's spelling of the names, in case it runs an older release that compares them exactly.
     let wanted = &all.first()?.wanted;
     Some(
         wanted
@@ -453,7 +455,7 @@ fn wanted_by(all: &[&Announcement]) -> Option<BTreeSet<Arbiter>> {
     )
 }
 
-/// Returns an arbiter with the first identity that is known for it: its own, or one that a set has under its name.
+/// Returns `arbiter`, filling in an unknown identity from the first set that has one for the same host name.
 fn identified<'a>(arbiter: &Arbiter, sets: impl Iterator<Item = &'a BTreeSet<Arbiter>>) -> Arbiter {
     let id = sets
         .flatten()

@@ -1,13 +1,13 @@
-//! The wait after `corosync-qdevice-tool join`: a new device casts no vote before the nodes count the same arbiters.
+//! Keeps a new device from voting after `corosync-qdevice-tool join` until all nodes use the same arbiters.
 //!
-//! Until then, another node may be quorate without this node's arbiters: by `two_node`, or with the vote of another arbiter.
-//! A daemon that announces itself rules out the first, because votequorum refuses a device beside such a key. Its announcement
-//! rules out the second. A registration in votequorum proves neither, because it outlives its daemon.
+//! Until then, another node may be quorate independently, through `two_node` or a different arbiter. An announcement from its daemon rules
+//! out both: it lists the node's arbiters, and votequorum would have rejected the daemon if `two_node` were set. A registration in
+//! votequorum is not enough, because it can be left over from a daemon that has exited.
 //!
-//! The node does not poll while it waits. So a device that votequorum calls alive has ended its wait, or has never had one.
+//! A node does not poll while it waits, so any device that votequorum reports as alive is not waiting.
 //!
-//! Our server hears that a waiting node has no use for the vote. A C server could choose it in place of a partition that serves.
-//! So the node stays away from such a server while another partition may exist.
+//! A waiting node tells our server that it cannot use the vote. A C server does not understand this and might prefer the node to a quorate
+//! partition, so the node stays disconnected from C servers while another partition may exist.
 
 use super::agreeing::Agreeing;
 use super::progress::awaited_for;
@@ -27,11 +27,11 @@ use std::collections::BTreeSet;
 /// State of a node that waits for the others.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
 pub(in crate::client) struct Joining {
-    /// The nodes whose device was alive at the last reading.
+    /// Nodes whose device was alive when votequorum was last queried.
     alive: BTreeSet<NodeId>,
-    /// The nodes whose device cast its vote at that time.
+    /// Nodes whose device was casting its vote when votequorum was last queried.
     casting: BTreeSet<NodeId>,
-    /// The C servers from which this node stays away.
+    /// C servers from which this node has deliberately disconnected.
     avoided: BTreeSet<usize>,
 }
 
@@ -45,7 +45,7 @@ impl Joining {
         self.casting = casting;
     }
 
-    /// Reads the devices of the other nodes if that is due.
+    /// Periodically asks votequorum for the state of the other nodes' devices.
     pub(in crate::client) fn watch(turn: &mut Turn<'_>) {
         if turn
             .timers
@@ -58,7 +58,7 @@ impl Joining {
         }
     }
 
-    /// Leaves the C servers while this node could take the vote from absent nodes, and returns to them afterwards.
+    /// Disconnects from C servers while this node could take the vote away from absent nodes, and reconnects afterwards.
     pub(in crate::client) fn avoid_c_servers(
         &mut self,
         servers: &mut Servers,
@@ -80,7 +80,7 @@ impl Joining {
         }
     }
 
-    /// Whether no member would cast the vote, while absent nodes may need it.
+    /// Whether a vote for this ring would be wasted, because no member would cast it although absent nodes may need it.
     fn may_waste_vote(&self, local: &Local) -> bool {
         let mut members = local.membership.nodes.ids();
         local.is_joining
@@ -96,7 +96,7 @@ impl Joining {
         turn.tell(Notice::JoiningEnded);
     }
 
-    /// Whether the wait is over: all nodes have agreed, or this one is an addition to a working cluster.
+    /// Whether the wait is over, because all nodes have agreed or because this node is joining a cluster whose device already works.
     pub(in crate::client) fn is_over(&self, peers: &Peers<'_>) -> bool {
         peers.others().all(|node| peers.has_agreed(node))
             || peers
@@ -104,10 +104,11 @@ impl Joining {
                 .any(|node| self.has_working_device(node, peers))
     }
 
-    /// A device without the vote may itself wait for an absent node that still uses an earlier arbiter. Only an agreement passes
-    /// that wait on to this node.
+    /// Whether `node` is a ring member with a working device that uses the same arbiters as this node.
     ///
-    /// The last reading may be from before a restart of that daemon, so its own word that it waits comes first.
+    /// Without an agreement, the device must be casting the vote. Otherwise it may itself be waiting for an absent node that still uses an
+    /// earlier arbiter, and this node would not know. An announcement that the node is joining overrides votequorum's state, which may date
+    /// from before its daemon restarted.
     fn has_working_device(&self, node: NodeId, peers: &Peers<'_>) -> bool {
         let has_agreement = !peers.own().agreement.sets.is_empty();
         let is_waiting = peers.announcement(node).is_some_and(|it| it.is_joining);
@@ -119,7 +120,7 @@ impl Joining {
     }
 }
 
-/// Knowledge of this node about the other ones.
+/// This node's view of the other nodes.
 pub(in crate::client) struct Peers<'a> {
     pub(in crate::client) agreeing: &'a Agreeing,
     pub(in crate::client) servers: &'a Servers,
@@ -139,9 +140,9 @@ impl Peers<'_> {
             .collect()
     }
 
-    /// Returns the nodes whose corosync.conf has other names of arbiters, while that prevents the first agreement.
+    /// Returns the nodes that prevent the first agreement by having different arbiter names in their corosync.conf.
     ///
-    /// Leaves out a node that waits while this one works. That node has begun a change, which this one should follow.
+    /// If this node is already running, joining nodes are omitted, because they have started a change that this node should follow.
     pub(in crate::client) fn with_other_names(&self) -> Vec<NodeId> {
         let own = self.own();
         if !own.agreement.sets.is_empty() {
@@ -156,7 +157,7 @@ impl Peers<'_> {
             .collect()
     }
 
-    /// Whether a node has stored the agreement of this one, or has the same arbiters where no agreement can be made.
+    /// Whether `node` has stored the same agreement as this node or, if no agreement is possible, uses the same arbiters.
     fn has_agreed(&self, node: NodeId) -> bool {
         self.announcement(node).is_some_and(|other| {
             let is_final = !other.agreement.sets.is_empty()
@@ -166,13 +167,13 @@ impl Peers<'_> {
         })
     }
 
-    /// Whether a node counts the same arbiters as this one.
+    /// Whether `node` has the same active arbiters as this node.
     fn counts_own_arbiters(&self, node: NodeId) -> bool {
         let own = self.own();
         let consensus = self.agreeing.consensus();
         let Some(other) = self.announcement(node) else {
-            // The node runs the C program or an early release. Only our server can tell whether it is connected.
-            // At a split, one of our nodes leaves the group before it leaves the ring.
+            // Only our server can report a node that runs the C program or an early release. Absence from the process group is not enough
+            // to identify one, because during a split our own nodes leave the group before they leave the ring.
             let is_outside_group = consensus.is_together(self.local.config.node)
                 && !consensus.is_together(node)
                 && consensus.announcement(node).is_none();
@@ -183,7 +184,7 @@ impl Peers<'_> {
         let has_same_arbiters = !own.agreement.sets.is_empty()
             || is_same(&own.wanted, &other.wanted)
             || self.has_same_processes(other);
-        // A copy of an agreed server has its name and its identity.
+        // Compare the server processes too, because a clone of a server has the same name and identity.
         let has_compared = !own.lacks_processes && !other.lacks_processes;
         other.agreement == own.agreement
             && has_same_arbiters
@@ -197,13 +198,13 @@ impl Peers<'_> {
         !other.runs.is_empty() && other.runs == self.own().runs
     }
 
-    /// Whether this node is connected to a C server. Such a server does not start an agreement.
+    /// Whether this node is connected to a C server, with which the nodes cannot make a first agreement.
     fn has_server_without_relay(&self) -> bool {
         let mut sessions = self.servers.iter().filter_map(|link| link.session());
         sessions.any(|session| !session.server().relay)
     }
 
-    /// Returns the announcement of a member of the process group. Any other one may be outdated.
+    /// Returns a node's announcement only if the node is in the process group, because it may otherwise be outdated.
     fn announcement(&self, node: NodeId) -> Option<&Announcement> {
         let consensus = self.agreeing.consensus();
         if consensus.is_together(node) {
@@ -235,5 +236,5 @@ fn wanted_names(announcement: &Announcement) -> BTreeSet<Arbiter> {
         .collect()
 }
 
-/// Time between two readings. votequorum does not report changes of the devices of other nodes.
+/// Interval between queries. votequorum sends no notification when another node's device changes state.
 const READ_INTERVAL: Millis = Millis(500);

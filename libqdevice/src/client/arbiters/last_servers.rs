@@ -5,11 +5,11 @@ use crate::report::DeviceReport;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Id that no server has. Stands for a server that is no longer configured.
+/// Reserved id that represents a server that is no longer configured.
 pub const OTHER_SERVER: u64 = 0;
 
-/// File that `corosync-qdevice-tool` creates. While it exists, a starting daemon casts no vote until the nodes count the same
-/// arbiters. It then deletes the file. Only the tool reads the contents, which are empty for a new device.
+/// Marker file that `corosync-qdevice-tool` creates. A daemon that finds it at startup casts no vote until all nodes use the same arbiters,
+/// and then deletes it. Only the tool reads the contents, which are empty for a new device.
 pub const JOINING_FILE: &str = "/var/lib/corosync/qdevice-joining";
 
 /// Servers that gave this node the vote, and the agreement of the nodes. The daemon stores them in a file.
@@ -19,7 +19,7 @@ pub const JOINING_FILE: &str = "/var/lib/corosync/qdevice-joining";
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
 pub struct LastServers {
     cluster: String,
-    /// Addresses of this node in corosync. Empty if they are unknown, as in files of d4d93e5.
+    /// This node's corosync addresses. Empty if they are unknown, as in files from older releases.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     addresses: BTreeSet<String>,
     /// Server ids by host name.
@@ -48,11 +48,11 @@ impl LastServers {
         }
     }
 
-    /// Ties the list to the addresses of this node. Returns true if it had only other ones, and was therefore emptied.
+    /// Ties the list to this node's addresses. If it was stored under entirely different ones, clears it and returns true.
     ///
-    /// The machine is then a clone, or the cluster has moved. A clone must not connect to the servers of its original.
+    /// Different addresses mean that the cluster has moved or the machine is a clone, which must not connect to the original's servers.
     pub fn bind(&mut self, cmap: &CmapSnapshot, node: NodeId) -> bool {
-        // Such as "r(0) ip(192.0.2.1) r(1) ip(2001:db8::1) ". Unlike corosync.conf, it has no names.
+        // The value looks like "r(0) ip(192.0.2.1) r(1) ip(2001:db8::1) ". Unlike corosync.conf, it never contains host names.
         let text = cmap.text(&format!("runtime.members.{node}.ip"));
         let words = text.as_deref().unwrap_or_default().split_whitespace();
         self.bind_to(words.filter_map(|word| word.strip_prefix("ip(")?.strip_suffix(')')))
@@ -99,7 +99,7 @@ impl LastServers {
         }
     }
 
-    /// Whether the node has reached a server, or has agreed on some with the other nodes.
+    /// Whether the node has stored a server id or an agreement on arbiters.
     pub fn knows_servers(&self) -> bool {
         !self.ids.is_empty() || self.has_agreement()
     }
@@ -109,7 +109,7 @@ impl LastServers {
         self.ids.keys().map(String::as_str)
     }
 
-    /// Returns the arbiters from which an absent node may still get the vote, as far as the node with this report knows.
+    /// Returns the arbiters from which an absent node may still get the vote, according to `report` and the stored list.
     pub fn earlier_arbiters(&self, report: &DeviceReport) -> Vec<String> {
         let known = match &report.agreement {
             Some(agreement) => agreement.servers.clone(),
@@ -122,7 +122,7 @@ impl LastServers {
         }
     }
 
-    /// Whether the nodes have agreed on their servers. A stored agreement can still be without any.
+    /// Whether an agreement is stored and contains at least one set of arbiters.
     pub fn has_agreement(&self) -> bool {
         let is_agreed = |stored: &StoredAgreement| !stored.agreement.sets.is_empty();
         self.agreement.as_ref().is_some_and(is_agreed)

@@ -1,4 +1,4 @@
-//! Which servers count: the agreement of the nodes, and the names of the servers. The result is a [`Quorum`](super::guard::Quorum).
+//! Determines the active arbiters from the nodes' agreement and maps them to links, producing a [`Quorum`](super::guard::Quorum).
 
 mod agreeing;
 mod consensus;

@@ -1,10 +1,10 @@
-//! Finds the members of the ring whose device runs the C program, if no server of ours reports them.
+//! Detects ring members that run the C daemon, when none of our servers is available to report them.
 //!
-//! Our daemon joins the process group before its first poll, and votequorum calls a device alive for `timeout` after a poll. So
-//! a device runs another program if it is alive twice, more than its `timeout` apart, and outside the group all that time.
+//! Our daemon joins the process group before its first poll, and votequorum reports a device as alive for `timeout` after each poll. A
+//! device must therefore belong to another program if it is alive in two queries more than `timeout` apart without ever joining the group.
 //!
-//! Without the token, this node hears neither that a device has expired, nor that a daemon has joined. So each reading waits
-//! until corosync has delivered a new announcement of this node.
+//! While the token is lost, this node learns neither of expired devices nor of new group members. Before each query, it therefore sends an
+//! announcement and waits for corosync to deliver it.
 
 use crate::base::{Millis, NodeId, vote_times};
 use crate::client::call::context::Turn;
@@ -12,20 +12,20 @@ use crate::client::call::timers::Timer;
 use crate::client::event::Action;
 use std::collections::BTreeSet;
 
-/// Members of the ring from which this node hears nothing.
+/// Ring members from which this node receives no announcements.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
 pub(super) struct Outsiders {
     nodes: BTreeSet<NodeId>,
-    /// The nodes whose device was alive at the last reading.
+    /// Nodes whose device was alive in the last query.
     alive: BTreeSet<NodeId>,
-    /// Number of the last announcement before a reading became due.
+    /// Number of the last announcement sent before the next query became due.
     due_after: Option<u64>,
 }
 
 impl Outsiders {
-    /// Watches these nodes. Any change of them begins anew. `announced` is the number of this node's last announcement.
+    /// Sets the nodes to watch, and starts over if they have changed. `announced` is the number of this node's last announcement.
     ///
-    /// Returns whether the node must announce again, because a reading is due.
+    /// Returns whether a query is due, in which case the node must send a new announcement.
     pub(super) fn watch(
         &mut self,
         nodes: BTreeSet<NodeId>,
@@ -60,7 +60,7 @@ impl Outsiders {
         }
     }
 
-    /// Handles a reading. Returns the nodes that run another program.
+    /// Handles the result of a query. Returns the nodes that must be running another program.
     pub(super) fn on_alive(&mut self, alive: &BTreeSet<NodeId>) -> BTreeSet<NodeId> {
         let alive_twice = &self.alive & alive;
         self.alive = &self.nodes & alive;
@@ -68,5 +68,5 @@ impl Outsiders {
     }
 }
 
-/// Time within which corosync has told all nodes of a change.
+/// Time allowed for corosync to propagate a change to all nodes.
 const MARGIN: Millis = Millis(2_000);

@@ -1,4 +1,4 @@
-//! The agreement as an administrator sees it: which arbiters count, and for whom a change waits.
+//! Status of the agreement for administrators: the active arbiters, and the nodes that are holding up a change.
 
 use super::consensus::Consensus;
 use crate::report::{AgreementReport, AwaitedFor, AwaitedNode};
@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 impl Consensus {
     /// Describes the agreement. `None` if there is none.
     pub(in crate::client) fn report(&self) -> Option<AgreementReport> {
-        // During a change, the set that counts already.
+        // During a change, report the old set.
         Some(AgreementReport {
             servers: names(self.own().agreement.sets.first()?),
             configured: names(&self.own().wanted),
@@ -17,7 +17,7 @@ impl Consensus {
         })
     }
 
-    /// Returns the nodes for which a change to the arbiters in this node's corosync.conf waits, with the reason.
+    /// Returns the nodes that are holding up the change to this node's configured arbiters, each with the reason.
     fn awaited(&self) -> Vec<AwaitedNode> {
         if self.own().counts_wanted() {
             return Vec::new();
@@ -33,7 +33,7 @@ impl Consensus {
     }
 }
 
-/// Returns why a node is not ready for the arbiters that this one wants. `peer` is its announcement, if it has been heard.
+/// Returns why another node is not ready to use this node's configured arbiters. `peer` is its announcement, if one has arrived.
 pub(super) fn awaited_for(own: &Announcement, peer: Option<&Announcement>) -> Option<AwaitedFor> {
     match peer {
         None => Some(AwaitedFor::Connection),

@@ -1,6 +1,6 @@
-//! When a node gives its votes back to the servers, because too few servers back it.
+//! Returns a node's grants to the servers if they are too few for a majority.
 //!
-//! Otherwise servers that back different partitions would never agree again.
+//! Without this, servers that have chosen different partitions could remain deadlocked indefinitely.
 
 use super::servers::Servers;
 use crate::base::{Millis, Quorate, SplitMix64, Time};
@@ -16,25 +16,26 @@ use crate::client::guard::Quorum;
 pub(in crate::client) struct ReturnPlan {
     /// When corosync reported the ring, or a server last gave its vote.
     since: Time,
-    /// Servers that backed the node when it was last planned.
+    /// Servers that were voting for this node when the return was last scheduled.
     backing: Vec<usize>,
-    /// Servers that have got their votes back. The node connects again when it can reach more than half of all servers.
+    /// Servers to which the node has returned its grants. It reconnects to them once it can reach a majority of all servers.
     waiting: Vec<usize>,
 }
 
 impl ReturnPlan {
-    /// Starts anew, for a new ring.
+    /// Restarts the schedule, for example in a new ring.
     pub(in crate::client) const fn restart(&mut self, turn: &mut Turn<'_>) {
         self.since = turn.now;
         turn.timers.stop(Timer::ReturnVotes);
     }
 
-    /// Plans the return anew, because a server has given its vote.
+    /// Restarts the schedule when a server grants its vote.
     ///
-    /// It tells all nodes of the partition at the same time. A node whose qdevice was restarted does not know since when
-    /// the ring exists, and would otherwise always give its votes back at another time.
+    /// All nodes of the partition receive the vote at the same time, which keeps their schedules aligned even if a restarted daemon does
+    /// not know when the ring began.
     ///
-    /// A return that is due soon stays: the server repeats its vote because the first node has just given it back.
+    /// A return that is almost due is not postponed, because the server is then only repeating its vote after another
+    /// member has returned it.
     pub(in crate::client) fn on_vote(&mut self, turn: &mut Turn<'_>) {
         if !turn
             .timers
@@ -44,7 +45,7 @@ impl ReturnPlan {
         }
     }
 
-    /// Plans the return if the node has no use for its votes. An earlier time is kept.
+    /// Schedules a return if the node cannot use its grants, unless one is already scheduled.
     pub(in crate::client) fn update(
         &mut self,
         quorum: &Quorum,
@@ -78,7 +79,7 @@ impl ReturnPlan {
         if is_planned || self.backing.is_empty() {
             return;
         }
-        // Servers that are only restarted are back before that.
+        // Wait longer if servers are unreachable, so that one that is merely restarting has time to come back.
         let reaches_majority = quorum.suffice(|server| servers[server].is_running());
         let interval = if reaches_majority {
             SHORT_INTERVAL
@@ -94,10 +95,10 @@ impl ReturnPlan {
         turn.timers.set(Timer::ReturnVotes, at);
     }
 
-    /// Gives all votes back to the servers and disconnects from them, if that is due.
+    /// Returns all grants and disconnects from their servers when the scheduled time has come.
     ///
-    /// If half of the servers or fewer are reachable, connects again only when there are more, or after ten minutes. But the
-    /// nodes need the servers to talk until their agreement `is_settled`.
+    /// If no majority of the servers is reachable, the node stays disconnected until one is, or for ten minutes. It reconnects promptly
+    /// while `is_settled` is false, because the nodes need the servers' relays to complete their agreement.
     pub(in crate::client) fn on_timeout(
         &mut self,
         is_settled: bool,
@@ -122,7 +123,7 @@ impl ReturnPlan {
     }
 }
 
-/// Largest difference between the nodes' times for the same return: the drift of their clocks, and latencies.
+/// Tolerance for clock drift and latency between nodes that have scheduled the same return.
 const SAME_TIME: Millis = Millis(1_500);
 /// Shortest time between two returns of votes, in milliseconds. The longest is twice as long.
 const SHORT_INTERVAL: u32 = 10_000;

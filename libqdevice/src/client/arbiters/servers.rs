@@ -1,7 +1,7 @@
-//! The links of a node, and which arbiter each of them leads to.
+//! Manages a node's links, and maps each arbiter to the link that reaches it.
 //!
-//! A server accepts one connection of each node. If an arbiter gets a new name, the node may be connected to the old name while
-//! the new one counts, or the other way round.
+//! A server accepts only one connection per node. When an arbiter is renamed, the node may therefore be connected under the old name while
+//! the agreement contains the new one, or vice versa. The link without the connection is called an alias.
 
 use crate::base::{Millis, ServerIdentity, Time, Vote};
 use crate::client::call::context::Turn;
@@ -19,7 +19,7 @@ pub(in crate::client) struct Servers {
     links: Vec<ServerLink>,
     /// Number of servers in corosync.conf.
     configured: usize,
-    /// Links whose servers are connected under another name, with the link that has the connection.
+    /// Maps each alias to the link that is connected to the same server.
     same_as: BTreeMap<usize, usize>,
 }
 
@@ -81,7 +81,7 @@ impl Servers {
         }
     }
 
-    /// Returns whether the daemon exits without a failure. `None` while it runs.
+    /// Returns whether the daemon is exiting successfully, or `None` if it is not exiting.
     pub(in crate::client) fn end(&self) -> Option<bool> {
         self.links[0].end()
     }
@@ -102,12 +102,12 @@ impl Servers {
             .collect()
     }
 
-    /// Returns for each arbiter in corosync.conf the link that has its connection.
+    /// Returns the link to each arbiter in corosync.conf, with aliases resolved.
     pub(super) fn links_to_wanted(&self) -> impl Iterator<Item = usize> {
         (0..self.configured).map(|server| self.same_as.get(&server).copied().unwrap_or(server))
     }
 
-    /// Returns the numbers of the server processes in corosync.conf. `None` unless all have been connected for `age`.
+    /// Returns the random process numbers of the configured servers, or `None` unless all have been connected for at least `age`.
     pub(super) fn runs(&self, age: Millis, now: Time) -> Option<BTreeSet<u64>> {
         self.links_to_wanted()
             .map(|server| {
@@ -118,7 +118,7 @@ impl Servers {
             .collect()
     }
 
-    /// Returns the number of the server process for each name in corosync.conf that is connected. The C program has none.
+    /// Returns the random process number of each configured server that is connected, by host name. C servers send no such number.
     pub(super) fn processes(&self) -> BTreeMap<String, u64> {
         self.iter()
             .zip(self.links_to_wanted())
@@ -129,7 +129,7 @@ impl Servers {
             .collect()
     }
 
-    /// Whether all servers in corosync.conf are connected, or more than half of them for so long that the others must be down.
+    /// Whether all configured servers are connected, or a majority has been connected long enough to assume that the rest are down.
     pub(super) fn has_reached_all_running(&self, now: Time) -> bool {
         let since: Vec<Time> = self
             .links_to_wanted()
@@ -139,13 +139,13 @@ impl Servers {
         since.len() == self.configured || lasting.count() * 2 > self.configured
     }
 
-    /// Returns the other names of the servers, each with the name that has the connection.
+    /// Returns the host name of each alias, paired with the name under which its server is connected.
     pub(in crate::client) fn other_names(&self) -> impl Iterator<Item = (&str, &str)> {
         let pairs = self.same_as.iter();
         pairs.map(|(other, connected)| (self[*other].host(), self[*connected].host()))
     }
 
-    /// Returns the quorum of these sets of arbiters. `None` stands for the servers in corosync.conf.
+    /// Builds a quorum from these sets of arbiters. A set of `None` means the servers in corosync.conf.
     pub(in crate::client) fn quorum<'a>(
         &self,
         sets: impl IntoIterator<Item = Option<&'a BTreeSet<Arbiter>>>,
@@ -165,7 +165,7 @@ impl Servers {
         Quorum::new(sets.collect(), other_names.collect())
     }
 
-    /// Returns the link that stands for an arbiter of a set. `None` if its name leads to another server.
+    /// Returns the link that provides the vote of `arbiter`, or `None` if its name leads to a server with a different identity.
     fn link_to(&self, arbiter: &Arbiter, set: &BTreeSet<Arbiter>, guard: &Guard) -> Option<usize> {
         let named = self.named(&arbiter.host)?;
         if self.first_name_of(named, set) != Some(arbiter) {
@@ -177,19 +177,19 @@ impl Servers {
         is_agreed_server.then_some(server)
     }
 
-    /// Returns the link with this name. Only corosync.conf can give two links spellings of one name.
+    /// Returns the link for a host name. An exact match is preferred, because corosync.conf may list a name in two spellings.
     fn named(&self, host: &str) -> Option<usize> {
         let exact = self.iter().position(|link| link.host() == host);
         exact.or_else(|| self.iter().position(|link| is_same_host(link.host(), host)))
     }
 
-    /// Returns the first arbiter of a set that names a link.
+    /// Returns the first arbiter in `set` whose host name refers to the link `server`.
     fn first_name_of<'a>(&self, server: usize, set: &'a BTreeSet<Arbiter>) -> Option<&'a Arbiter> {
         set.iter()
             .find(|arbiter| self.named(&arbiter.host) == Some(server))
     }
 
-    /// Returns the link that reaches the server of link `named` under another name, if it counts in place of that link.
+    /// If link `named` is an alias, returns the connected link whose vote may be used in its place.
     fn stand_in_for(&self, named: usize, set: &BTreeSet<Arbiter>) -> Option<usize> {
         let other = *self.same_as.get(&named)?;
         if self.first_name_of(other, set).is_some() {
@@ -200,17 +200,17 @@ impl Servers {
         if pairs.any(|(earlier, connected)| {
             *earlier < named && *connected == other && self.first_name_of(*earlier, set).is_some()
         }) {
-            // The set has two other names of that server, and only the first one counts.
+            // The set contains two aliases of the same server, so only the first may use its vote.
             return None;
         }
         if self[named].vote() == Vote::Ack && self[other].vote() != Vote::Ack {
-            // The vote that the node has kept under this name counts until the server decides again.
+            // Keep using the vote that was granted under this name until the server makes a new decision.
             return None;
         }
         Some(other)
     }
 
-    /// Handles the reply to INIT. A server process that already knows this node may be connected under another name.
+    /// Handles the reply to INIT. If the server rejects the node as a duplicate, this link may be an alias of a connected one.
     pub(in crate::client) fn on_init_reply(
         &mut self,
         duplicate_at: Option<u64>,
@@ -227,7 +227,7 @@ impl Servers {
                 self.same_as.insert(server, other);
             }
         }
-        // A server with the relay sends its identity next.
+        // A server that supports the relay sends its identity in the next message. For any other, use its certificate.
         match self[server].session().map(Session::server) {
             Some(features) if !features.relay && turn.local.agreed.is_some() => {
                 self.identify(features.certified, turn);
@@ -236,7 +236,7 @@ impl Servers {
         }
     }
 
-    /// Records the identity of this turn's server. If it is a new one, the other names of that link may no longer lead there.
+    /// Records the identity of `turn.server`. If it has changed, the link's aliases reconnect, because they may lead to a different server.
     pub(super) fn identify(&mut self, identity: ServerIdentity, turn: &mut Turn<'_>) {
         let server = turn.server;
         if turn.grant().identity() != identity {
@@ -251,8 +251,8 @@ impl Servers {
         self[server].identify(identity, turn);
     }
 
-    /// Lets the link of this turn take the place of link `old`, which reaches the same server under a name that corosync.conf
-    /// no longer has. The old address may be taken away at any time.
+    /// Moves a server's connection from link `old`, whose name is no longer in corosync.conf, to `turn.server`. This is done early because
+    /// the old address may stop working at any time.
     fn move_to_configured_name(&mut self, old: usize, run: u64, turn: &mut Turn<'_>) {
         let new = turn.server;
         // The links of corosync.conf come first.
@@ -278,10 +278,10 @@ impl Servers {
         })
     }
 
-    /// Lets a link rest while its server is connected under another name.
+    /// Keeps an alias from connecting while its server is connected through another link.
     ///
-    /// After the end of that connection, the other link connects first if it has kept its vote, or is already connecting. Only it
-    /// connects while that vote needs no lease: the vote would stop counting as soon as this link is accepted.
+    /// When that connection closes, the other link gets a head start if it has kept its vote or is already reconnecting. If the kept vote
+    /// needs no lease, the alias does not connect at all, because its handshake would invalidate the vote.
     pub(in crate::client) fn rest_other_names(&mut self, turn: &Turn<'_>) {
         self.same_as.retain(|&server, other| {
             let grant = turn.guard.grant(*other);
@@ -300,7 +300,7 @@ impl Servers {
         });
     }
 
-    /// Connects to all servers of the agreement, and leaves those that neither it nor corosync.conf contains.
+    /// Connects to all servers in the agreement, and disconnects from those that are in neither the agreement nor corosync.conf.
     pub(super) fn follow(&mut self, agreement: &Agreement, turn: &mut Turn<'_>) {
         for host in agreement.hosts().collect::<BTreeSet<_>>() {
             let known = self.named(host);
@@ -341,5 +341,5 @@ impl Servers {
 /// Delay before connecting to a server under its second name.
 const LATER: Millis = Millis(5_000);
 
-/// Time by which the connection to a running server may come later than those to the others.
+/// Extra time allowed for connecting to the remaining servers once a majority is connected.
 const CONNECT_TIME: Millis = Millis(3_000);

@@ -1,7 +1,7 @@
-//! The take-over: the arbiters in corosync.conf begin to count without the consent of the absent nodes.
+//! The takeover, which activates the arbiters in corosync.conf without the consent of the absent nodes.
 //!
-//! An administrator has confirmed that those nodes do not serve. The old arbiters may have served them until just before the
-//! command, however long this node has lost them. So the take-over first waits for the longest lease.
+//! An administrator has confirmed that those nodes are not serving. However, they may have renewed their leases just before the command,
+//! even if this node lost the old arbiters long ago, so the takeover first waits for the longest possible lease.
 
 use super::agreeing::Agreeing;
 use super::servers::Servers;
@@ -9,34 +9,34 @@ use crate::base::{Millis, ServerIdentity, vote_times};
 use crate::client::call::context::Turn;
 use crate::client::call::timers::Timer;
 
-/// The take-over that waits, if there is one.
+/// The pending takeover, if any.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
 pub(in crate::client) struct TakeOver(Option<Subject>);
 
-/// The place that still names the old arbiters.
+/// The record of the old arbiters that the takeover replaces.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 enum Subject {
     Agreement,
-    /// The nodes have no agreement. These links have had their last vote from other servers, and now lead to these.
+    /// The stored server ids, if the nodes have no agreement. Each entry is a link and the identity of the new server that it reaches.
     Links(Vec<(usize, ServerIdentity)>),
 }
 
 impl TakeOver {
-    /// Plans to replace the agreement, if too few of its arbiters answer.
+    /// Schedules the replacement of the agreement, unless a majority of its arbiters is reachable.
     pub(in crate::client) fn order_for_agreement(
         &mut self,
         agreeing: &mut Agreeing,
         turn: &mut Turn<'_>,
     ) {
         if agreeing.has_lost_arbiters() {
-            // No C node takes part in an agreement.
+            // Waiting for a lease is enough, because a cluster with an agreement has no C nodes.
             let wait = vote_times::after_restart(agreeing.consensus().longest_heartbeat());
             self.order(Subject::Agreement, wait, turn);
         }
         agreeing.stop_yielding();
     }
 
-    /// Plans to accept the connected servers that wait for all nodes, because this node had its last vote from other ones.
+    /// Schedules a takeover for the connected servers that are withholding the vote because this node previously used a different server.
     pub(in crate::client) fn order_for_links(&mut self, servers: &Servers, turn: &mut Turn<'_>) {
         let links: Vec<_> = servers
             .iter()
@@ -48,7 +48,7 @@ impl TakeOver {
         }
     }
 
-    /// A repeated order does not restart the wait.
+    /// Starts the wait. Repeating the same request does not restart it.
     fn order(&mut self, subject: Subject, wait: Millis, turn: &mut Turn<'_>) {
         if self.0.as_ref() != Some(&subject) {
             self.0 = Some(subject);
@@ -68,7 +68,7 @@ impl TakeOver {
         }
     }
 
-    /// Completes the take-over when it is due. Drops it if the agreed arbiters have returned.
+    /// Completes the takeover when its wait is over, or cancels it if the agreed arbiters are reachable again.
     pub(in crate::client) fn update(
         &mut self,
         servers: &mut Servers,

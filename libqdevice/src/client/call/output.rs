@@ -1,27 +1,27 @@
-//! The result of one call of the node.
+//! Collects the actions with which the node responds to one event.
 
 use crate::client::diagnostics::notice::Notice;
 use crate::client::event::Action;
 use crate::client::guard::{Permit, Settlement};
 
-/// Actions for the driver, each with the index of its server.
+/// Actions for the daemon to perform, each with the index of its server.
 pub(in crate::client) type Actions = Vec<(usize, Action)>;
 
-/// The actions of one call. The driver gets them in the order of the fields.
+/// The actions for one event. The daemon receives them in the order of these fields.
 #[derive(Debug, Default)]
 pub(in crate::client) struct Output {
-    /// First, because the vote must be withdrawn before any server can notice that.
+    /// The poll comes first, because the vote must be withdrawn before any server is told so.
     poll: Option<Permit>,
     steps: Actions,
-    /// Number of steps that the guard knew when it decided on the poll.
+    /// Length of `steps` when the guard decided on the poll.
     settled_steps: usize,
     confirmations: Vec<Permit>,
-    /// Whether the daemon exits without a failure. `None` if it keeps running.
+    /// Whether the daemon should exit with success or failure. `None` if it keeps running.
     exit: Option<bool>,
 }
 
 impl Output {
-    /// Adds an action of the policy. Drops one that only the guard may create.
+    /// Adds an action requested by the policy, or discards it if it requires a permit from the guard.
     pub(in crate::client) fn add(&mut self, server: usize, action: Action) {
         if Permit::is_needed_for(&action) {
             debug_assert!(false, "the policy has no permit for {action:?}");
@@ -44,7 +44,7 @@ impl Output {
         self.exit = Some(ok);
     }
 
-    /// Returns the vote of the poll. `None` if this call does not poll.
+    /// Returns whether the poll casts the vote, or `None` if there is no poll.
     pub(in crate::client) fn polled_vote(&self) -> Option<bool> {
         let Action::Cast { vote, .. } = self.poll.as_ref()?.action() else {
             return None;

@@ -65,7 +65,7 @@ pub enum ConfigFault {
     BadTieBreaker,
     #[error("force_ip_version must be one of 0|4|6")]
     BadIpVersion,
-    /// One of the others, for a value that contains a comment.
+    /// Wraps another fault if the invalid value appears to contain a comment.
     #[error(
         "{}. The value is \"{}\": comments must be on a line of their own",
         .fault.to_string().trim_end_matches('.'),
@@ -75,7 +75,7 @@ pub enum ConfigFault {
 }
 
 impl ConfigFault {
-    /// Adds the value that caused this fault if it contains a comment. corosync takes only whole lines for comments.
+    /// Adds a hint if the invalid value contains a comment, because corosync only recognises comments on lines of their own.
     pub(super) fn with_comment(self, cmap: &CmapSnapshot) -> Self {
         let key = match &self {
             Self::NotValid(key) => (*key).to_owned(),
@@ -99,7 +99,7 @@ impl ConfigFault {
             | Self::TestAlgorithmNotEnabled
             | Self::Comment { .. } => return self,
         };
-        // The texts of C leave out "net." in one name.
+        // The message for this key omits "net." from its name, as it does in the C program.
         let value = cmap
             .text(&key)
             .or_else(|| cmap.text("quorum.device.net.connect_timeout"));

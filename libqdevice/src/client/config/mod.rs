@@ -46,7 +46,7 @@ pub struct ClientConfig {
     pub ring_time: Millis,
     /// Votes of the device: `quorum.device.votes`.
     pub device_votes: Option<u32>,
-    /// `quorum.expected_votes`, if a starting corosync uses it.
+    /// `quorum.expected_votes`, unless corosync would ignore it at startup.
     pub expected_votes: Option<u32>,
     /// TLS mode: `quorum.device.net.tls`.
     pub tls: TlsSupport,
@@ -82,9 +82,9 @@ pub struct ClientConfig {
     pub max_reply_size: u64,
     /// Configured nodes; never empty.
     pub nodes: NodeList,
-    /// Names of these nodes, as far as they are known.
+    /// Names of the configured nodes, where known.
     pub names: NodeNames,
-    /// Votes of these nodes. A missing one has one vote.
+    /// Votes of the configured nodes. A node without an entry has one vote.
     pub node_votes: BTreeMap<NodeId, u32>,
     pub about: AboutNode,
     pub heuristics: HeuristicsPlan,
@@ -97,13 +97,13 @@ pub struct ClientConfig {
 pub struct ClusterConfig {
     /// Configured nodes; never empty.
     pub nodes: NodeList,
-    /// Names of these nodes, as far as they are known.
+    /// Names of the configured nodes, where known.
     pub names: NodeNames,
-    /// Votes of these nodes. A missing one has one vote.
+    /// Votes of the configured nodes. A node without an entry has one vote.
     pub node_votes: BTreeMap<NodeId, u32>,
     /// Votes of the device: `quorum.device.votes`.
     pub device_votes: Option<u32>,
-    /// `quorum.expected_votes`, if a starting corosync uses it.
+    /// `quorum.expected_votes`, unless corosync would ignore it at startup.
     pub expected_votes: Option<u32>,
     /// `quorum.wait_for_all`, which applies from the next start of corosync.
     pub wait_for_all: WaitForAll,
@@ -215,7 +215,7 @@ impl ClientConfig {
         self.expected_votes = new.expected_votes;
         self.wait_for_all = new.wait_for_all;
         self.ring_time = new.ring_time;
-        // The server learns them with the next connection.
+        // The new names are sent to the server on the next connection.
         self.names.update(&new.names);
         if let Ok(timeouts) = new.timeouts {
             // With a longer timeout, votequorum keeps the vote of a killed process for longer. The heartbeat then grows too, so
@@ -231,7 +231,7 @@ impl ClientConfig {
             (Ok(_), Err(fault)) => {
                 notices.extend([Notice::ConfigRefused(fault), Notice::HeuristicsKept]);
             }
-            // The heuristics stay too, because their defaults depend on the timeouts.
+            // Keep the old heuristics too, because their defaults depend on the timeouts.
             (Err(fault), _) => notices.extend([Notice::ConfigRefused(fault), Notice::TimeoutsKept]),
         }
         notices
@@ -266,7 +266,7 @@ pub fn server_names(hosts: &str) -> impl Iterator<Item = &str> {
     hosts.split(',').map(str::trim)
 }
 
-/// Returns the servers that follow `host`. pcs and crmsh take `host` for one name and ignore this key.
+/// Returns the additional servers. They have their own key because pcs and crmsh expect a single name in `host`.
 fn more_hosts(cmap: &CmapSnapshot) -> Option<String> {
     let more = cmap.text("quorum.device.net.more_hosts")?;
     (!more.is_empty()).then(|| more.into_owned())
@@ -296,7 +296,7 @@ impl ClusterConfig {
         let timeouts = poll_timeouts(cmap);
         let (normal, sync) = match &timeouts {
             Ok(valid) => (valid.normal, valid.sync),
-            // A reload with invalid timeouts keeps the old heartbeats, and ignores those that follow from these values.
+            // These placeholders are never used, because a reload with invalid timeouts keeps the old heartbeats.
             Err(_) => (Millis(0), Millis(0)),
         };
         Ok(Self {
@@ -363,10 +363,10 @@ fn heartbeat(timeout: Millis, settings: &QdeviceSettings, notices: &mut Vec<Noti
     used
 }
 
-/// Returns the heartbeat while all nodes are together. `None` if it must not be shortened.
+/// Returns the heartbeat to use while all nodes are in the ring, or `None` if it must not be shortened.
 ///
-/// The time until a failover is also the longest outage that costs no vote. So the default is as long as possible, to ride out
-/// what the C programs do. But the server must give up a dead node before votequorum stops waiting for the survivor's poll.
+/// A faster failover also means that shorter outages lose the vote, so the default is as long as possible, to tolerate the same outages as
+/// the C programs. The limit is that the server must time out a dead node before votequorum stops waiting for the survivor's poll.
 fn short_heartbeat(
     cmap: &CmapSnapshot,
     timeouts: PollTimeouts,

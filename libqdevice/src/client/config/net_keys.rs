@@ -79,10 +79,10 @@ pub(super) fn connect_timeout(
         .transpose()
 }
 
-/// Reads `force_ip_version`: a number, or a word beside `more_hosts`.
+/// Reads `force_ip_version`, which must be a word if `more_hosts` is set and a number otherwise.
 ///
-/// A daemon that does not know `more_hosts` would cast the vote of `host` alone, while another partition has the vote of the
-/// other servers. Such a daemon does not start with a word here, so the word is required.
+/// A daemon that does not support `more_hosts` would vote with `host` alone, while another partition may have the other servers' votes.
+/// Requiring a word prevents this, because such a daemon then refuses to start.
 pub(super) fn addresses(cmap: &CmapSnapshot) -> Result<AddressFamily, ConfigFault> {
     let text = cmap.text("quorum.device.net.force_ip_version");
     if more_hosts(cmap).is_some() {

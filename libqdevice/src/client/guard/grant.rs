@@ -1,36 +1,37 @@
-//! The promise of one server to this node, and its end.
+//! The node's record of the grant that one server has given it.
 //!
-//! **Invariant:** a grant is for one ring, and has one lease: that of the connection on which its ACK has arrived. Only a
-//! [`Proof`] upholds it beyond that lease. It never counts for another server than the one that has given it.
+//! **Invariant:** a grant is valid for one ring, and expires with the lease of the connection on which its ACK arrived. Only a [`Proof`]
+//! can extend it beyond that lease. A grant is never attributed to any server but the one that gave it.
 
 use super::lease::Lease;
 use super::proof::Proof;
 use crate::base::{RingId, ServerIdentity, Time};
 use crate::client::local::Local;
 
-/// The facts of a connection on which a server has just accepted this node.
+/// Result of a successful handshake with a server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Greeting {
-    /// Id in its reply to INIT. For a server without one, the identity of its certificate.
+    /// Server id from the reply to INIT. If the server sent none, this is the identity derived from its certificate.
     pub id: ServerIdentity,
-    /// Random number of the server process, if it has one.
+    /// Random number that identifies the server process, if the server sent one.
     pub run: Option<u64>,
-    /// Whether the server waits for the end of the lease when the connection ends. A C server does not.
+    /// Whether the server supports leases, and so waits for the lease to expire after a disconnect. A C server does not.
     pub has_leases: bool,
-    /// Ring in INIT.
+    /// Ring that the node reported in INIT.
     pub ring: RingId,
-    /// Lease that has begun with INIT.
+    /// Initial lease, which starts at the time when INIT was sent.
     pub lease: Lease,
-    /// Arrival of the reply to INIT.
+    /// Time at which the reply to INIT arrived.
     pub accepted_at: Time,
 }
 
-/// The promise of the server at one link. It outlives the connection.
+/// State of the grant from one server. It is kept when the connection closes, because the lease may still be valid.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Grant {
     /// [`Greeting::id`] of the last connection.
     id: ServerIdentity,
-    /// Identity by which the nodes agree on the server. Its id is the same, unless it has stored that before it had certificates.
+    /// Identity under which the server appears in the agreement. It equals `id`, unless the server stored a random id
+    /// before it had certificates.
     identity: ServerIdentity,
     /// [`Greeting::run`] of the last connection.
     run: Option<u64>,
@@ -39,7 +40,7 @@ pub struct Grant {
     connection: Option<Connection>,
     standing: Standing,
     term: Term,
-    /// Whether the lease outlasts the vote of the last poll.
+    /// Whether the lease remains valid for as long as votequorum keeps the vote from the last poll.
     covers_poll: bool,
 }
 
@@ -47,31 +48,31 @@ pub struct Grant {
 struct Connection {
     lease: Lease,
     has_leases: bool,
-    /// Whether the server has got the configured nodes. After a crash, it assumes a grant for each of them.
+    /// Whether the node has sent its list of configured nodes. A server that has crashed needs the list to know who may hold a grant.
     has_nodes: bool,
-    /// Ring of INIT or of the last membership report.
+    /// Ring that the node reported last, in INIT or in a membership report.
     reported: RingId,
-    /// Whether the server knows a ring of this node. Only then does it ask the node before others get the vote.
+    /// Whether the server has answered a membership report. Until then, it may give the vote to others without sending this node a NACK.
     is_ring_known: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 enum Standing {
-    /// The server may give the vote to others at any time.
+    /// The server may give the vote to another partition at any time, without waiting for this node.
     Released,
-    /// The node has no vote, but has not released the server either.
+    /// The node holds no grant, but has not told the server that it has given up the vote.
     Undecided,
     Granted(RingId),
-    /// The server has told the node to wait for a new decision.
+    /// The node holds a grant, but must not poll with it until the server has made a new decision.
     Paused(RingId),
 }
 
-/// The lease that limits the standing.
+/// Selects the lease that applies to a grant.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 enum Term {
-    /// That of the open connection, if there is one.
+    /// The lease of the open connection, if there is one.
     Connection,
-    /// That of an earlier connection or daemon. Nothing renews it.
+    /// A lease left over from an earlier connection or daemon. It cannot be renewed.
     Earlier(Lease),
     Ended,
 }
@@ -94,7 +95,7 @@ impl Grant {
         self.identity
     }
 
-    /// Returns the ring of the last ACK, while the node holds that grant.
+    /// Returns the ring for which the grant is valid, or `None` if the node holds no grant.
     pub const fn ring(&self) -> Option<RingId> {
         match self.standing {
             Standing::Granted(ring) | Standing::Paused(ring) => Some(ring),
@@ -112,7 +113,8 @@ impl Grant {
         self.is_held() || self.connection.is_some()
     }
 
-    /// Whether the server asks this node, or waits for its lease, before it gives the vote to others.
+    /// Whether the server will wait for this node before it gives the vote to another partition. That wait ends when
+    /// the node confirms a NACK or its lease expires.
     pub fn waits(&self) -> bool {
         let is_ring_known = self.connection.is_some_and(|open| open.is_ring_known);
         self.standing != Standing::Released && (is_ring_known || self.earlier_lease().is_some())
@@ -134,7 +136,7 @@ impl Grant {
         self.connection.map(|open| open.lease)
     }
 
-    /// Returns the lease for which the server waits even without a connection.
+    /// Returns the lease, provided that the server will honour it after a disconnect.
     pub fn lasting_lease(&self) -> Option<Lease> {
         if self.term == Term::Connection && !self.has_leases() {
             return None;
@@ -142,7 +144,7 @@ impl Grant {
         self.lease()
     }
 
-    /// Whether the last report on the open connection had this ring.
+    /// Whether `ring` is the ring that the node last reported on the open connection.
     pub fn is_reported(&self, ring: RingId) -> bool {
         self.connection.is_some_and(|open| open.reported == ring)
     }
@@ -163,7 +165,7 @@ impl Grant {
         self.connection.is_some_and(|open| open.has_leases)
     }
 
-    /// Whether the node holds a grant whose lease lasts beyond this time.
+    /// Whether the node holds a grant whose lease expires later than `at`.
     pub(super) fn is_leased_beyond(&self, at: Time) -> bool {
         self.is_held() && self.lease().is_some_and(|lease| lease.end() > at)
     }
@@ -172,22 +174,23 @@ impl Grant {
         self.standing == Standing::Granted(local.membership.ring())
     }
 
-    /// Whether the last connection has led to this server process, and is closed.
+    /// Whether the link is now closed, and was last connected to the server process `run`.
     pub(super) fn has_left(&self, run: u64) -> bool {
         self.run == Some(run) && self.connection.is_none()
     }
 
-    /// Whether both may be from one server. A server is anonymous on one connection and known on another if only that one has TLS.
+    /// Whether both grants may come from the same server. An anonymous server matches any other, because a server may show its identity on
+    /// a TLS connection and none on a plain one.
     pub(super) fn may_be_from(&self, other: &Self) -> bool {
         self.identity.may_be(other.identity)
             || [self.identity, other.identity].contains(&ServerIdentity::Anonymous)
     }
 
-    /// Whether this link has had an answer to a request that it has sent after `other` was accepted.
+    /// Whether the server has answered a request that was sent on this link after the handshake on `other` completed.
     ///
-    /// A server accepts one connection of each node, so a message on `other` then cannot end the grant of this link. That this
-    /// link is open shows nothing: the server may have seen its end first. Nor does the answer show anything about a kept grant,
-    /// which may be that of another server.
+    /// A server accepts only one connection per node, so such an answer proves that a message on `other` cannot end this link's grant. An
+    /// open socket would not be proof, because the server may already have closed its end. The check fails for a grant kept from an earlier
+    /// connection, since that grant may come from a different server.
     pub(super) fn has_outlived_accept_of(&self, other: &Self) -> bool {
         !self.is_kept()
             && self
@@ -195,10 +198,10 @@ impl Grant {
                 .is_some_and(|lease| lease.renewed_at() > other.accepted_at)
     }
 
-    /// Returns the latest time for a poll in favour, by the lease.
+    /// Returns the latest time at which the lease allows the node to cast the vote.
     ///
-    /// A lease that is shorter than the timeout of votequorum is enough for a partition that is quorate without the vote. It
-    /// must also do if the connected server allows no longer one. Otherwise the limit has always passed.
+    /// A lease that is shorter than votequorum's timeout normally allows no poll at all, so the result is a time in the past. There are two
+    /// exceptions: the partition is quorate even without the vote, or the connected server refuses a longer lease.
     pub(super) fn limit(&self, local: &Local) -> Option<Time> {
         let lease = self.lease()?;
         let is_longest = !self.is_kept() && lease.is_longest(local.config.heartbeat);
@@ -227,7 +230,7 @@ impl Grant {
         if !self.id.may_be(greeting.id) {
             self.leave_to_other_server(local);
         }
-        // A restarted server learns only from the new heartbeat how long a kept vote lasts.
+        // A restarted server derives the expiry of a kept vote from the new heartbeat, so the node must not keep a longer lease.
         let outlasts_greeting = self
             .earlier_lease()
             .is_some_and(|earlier| earlier.terms().0 > greeting.lease.terms().0);
@@ -254,15 +257,16 @@ impl Grant {
             self.leave_to_other_server(local);
         }
         if self.id == self.identity {
-            // The server has loaded other certificates, and its id follows them.
+            // The id is derived from the certificates, so it changes when the server loads new ones.
             self.id = identity;
         }
         self.identity = identity;
     }
 
-    /// Ends what the node has kept, because another server answers at the link.
+    /// Ends the lease of the earlier connection, because the link now leads to a different server.
     ///
-    /// A grant that the proof upholds stays only if every server counts. Otherwise it may be that of a server that does not.
+    /// If the nodes have an agreement, this also drops a grant that a proof would extend, because the grant may come from a server outside
+    /// the agreement. Without an agreement, any server under a configured name is acceptable.
     fn leave_to_other_server(&mut self, local: &Local) {
         if let Term::Earlier(_) | Term::Ended = self.term {
             self.term = Term::Ended;
@@ -278,7 +282,9 @@ impl Grant {
         }
     }
 
-    /// Records the report of a ring. `None` if that must wait for a connection, or for the report of the configured nodes.
+    /// Records that the node is reporting `ring`.
+    ///
+    /// Returns `None` if it must not do so yet, because it is disconnected or has not sent its list of configured nodes.
     pub(super) fn report_ring(&mut self, ring: RingId) -> Option<()> {
         self.connection
             .as_mut()
@@ -341,7 +347,7 @@ impl Grant {
         self.stop_relying();
     }
 
-    /// Ends the grant if neither a lease nor the proof upholds it. Returns whether that was so.
+    /// Ends the grant if its lease has expired and no proof extends it. Returns whether it has ended.
     pub(super) fn expire(&mut self, now: Time, local: &Local, proof: &Proof) -> bool {
         if self
             .connection_lease()

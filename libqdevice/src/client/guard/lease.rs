@@ -1,12 +1,11 @@
-//! Lease: how long a node may keep its vote without a reply from the server.
+//! The lease, which limits how long a node may keep the vote without a reply from the server.
 //!
-//! The server drops a node after 1.5 heartbeats without a message, and may then give the vote to
-//! other nodes. The node must withdraw its vote before that. [C: qnetd-client-dpd-timer.c,
-//! `dpd_interval_coefficient`]
+//! The server drops a node after 1.5 heartbeats without a message and may then give the vote to another partition, so the node must have
+//! withdrawn its vote by then. [C: qnetd-client-dpd-timer.c, `dpd_interval_coefficient`]
 //!
-//! The node does not know when its messages arrive. So the lease starts when the last answered
-//! message was sent. It ends at [`Lease::end`]. votequorum must not keep the vote longer: see
-//! [`Lease::limit`].
+//! The node cannot know when the server received a request, only that it was later than the time of sending. It therefore measures the
+//! lease from the time at which it *sent* the last answered request. [`Lease::end`] returns the expiry, and [`Lease::limit`] ensures that
+//! votequorum drops the vote by then even if the daemon dies.
 
 use crate::base::{Millis, Time, vote_times};
 
@@ -22,15 +21,15 @@ pub struct Lease {
     renewed_at: Time,
     /// Sequence number of the last echo request.
     echo_seq: u32,
-    /// Send time of that request. `None` once the reply has arrived.
+    /// Time at which the pending echo request was sent. `None` once the reply has arrived.
     echo_sent: Option<Time>,
-    /// Arrival of the last echo reply.
+    /// Time at which the last echo reply arrived.
     echo_reply_at: Option<Time>,
     /// Heartbeat change that the server has not answered yet.
     change: Option<Change>,
     /// Whether the server has rejected a change of the heartbeat.
     has_refused: bool,
-    /// Heartbeat that it has rejected last.
+    /// The heartbeat that the server rejected most recently.
     refused: Option<Millis>,
 }
 
@@ -72,16 +71,16 @@ impl Lease {
         self.renewed_at.after(vote_times::lease(self.heartbeat))
     }
 
-    /// Returns the latest time for a poll in favour. After a poll, votequorum keeps the vote for `timeout`, even if this process
-    /// is killed. The vote must not outlast the lease.
+    /// Returns the latest time at which the node may cast the vote.
     ///
-    /// `None` if the lease is shorter than `timeout`.
+    /// votequorum keeps a vote for `timeout` after each poll, even if this process is killed, so at least that much of the lease must
+    /// remain. Returns `None` if the whole lease is shorter than `timeout`.
     pub fn limit(&self, timeout: Millis) -> Option<Time> {
         let spare = vote_times::lease(self.heartbeat).0.checked_sub(timeout.0)?;
         Some(self.renewed_at.after(Millis(spare)))
     }
 
-    /// Whether the lease cannot grow: it follows from the `usual` heartbeat, or the server has rejected that one.
+    /// Whether the node cannot expect a longer lease, because it already uses the `usual` heartbeat or the server has rejected it.
     pub(super) fn is_longest(&self, usual: Millis) -> bool {
         let is_growing = self.announced() > self.heartbeat;
         !is_growing && (self.refused == Some(usual) || self.heartbeat >= usual)
@@ -147,7 +146,7 @@ impl Lease {
     ///
     /// A shorter heartbeat applies at once, a longer one only after the server has confirmed it.
     pub(super) fn announce(&mut self, to: Millis, seq: u32, now: Time) {
-        // The server may accept an unanswered change, and reject this one.
+        // The server may accept an earlier change that is still pending and then reject this one, so assume the shorter value.
         self.confirmed = self.confirmed.min(self.announced());
         self.heartbeat = self.heartbeat.min(to);
         self.change = Some(Change { seq, to, sent: now });

@@ -1,7 +1,7 @@
-//! Keeps the vote while the daemon restarts.
+//! Passes the vote on to the next daemon during a restart.
 //!
-//! votequorum keeps a vote for `quorum.device.timeout` after the last poll, even without a daemon. A daemon that is about to be
-//! replaced leaves its vote there. The next one reports it to the servers, as after a lost connection.
+//! votequorum keeps a vote for `quorum.device.timeout` after the last poll, even if no daemon is running. A restarting daemon therefore
+//! exits without withdrawing its vote, and its successor reports the vote to the servers as it would after a reconnect.
 
 use super::{Guard, Lease, Local, Permit, Quorum};
 use crate::base::{ServerIdentity, Time, Vote, vote_times};
@@ -10,15 +10,16 @@ use crate::client::left_vote::LeftVote;
 use crate::wire::is_same_host;
 use std::collections::BTreeMap;
 
-/// In these calls, `hosts` has the name of each server.
+/// Restart of the daemon. `hosts` contains the host name of each server, indexed by link.
 impl Guard {
-    /// Returns the action that leaves the vote to the next daemon. The driver ends this process with it.
+    /// Returns the action that saves the vote for the next daemon and exits this process.
     ///
-    /// `None` if too few leases outlast the vote. That is so with the short heartbeat: the cluster is then quorate without it.
+    /// Returns `None` unless a majority of the leases lasts as long as votequorum will keep the vote. Leases with the short heartbeat never
+    /// do, but that heartbeat is only used while the cluster is quorate without the vote.
     pub fn leave_vote(&self, hosts: &[&str], local: &Local, quorum: &Quorum) -> Option<Permit> {
         let cast_at = self.polls.cast_at()?;
         let mut kept = BTreeMap::new();
-        // The next daemon does not know yet which name leads to another server than the agreed one.
+        // Save only the grants of active arbiters, because the next daemon cannot tell at first whether a name leads to the agreed server.
         for (server, grant) in self.grants.iter().enumerate() {
             if !quorum.counts(&[server]) || !grant.is_active(local) {
                 continue;
@@ -31,7 +32,7 @@ impl Guard {
                 kept.insert(hosts[server], (lease.terms(), grant.identity()));
             }
         }
-        // The next daemon may know a server only by its other name.
+        // Save each grant under the server's aliases too, because the next daemon may know only one of the names.
         for &(other, connected) in quorum.other_names() {
             if let Some(&grant) = kept.get(hosts[connected]) {
                 kept.insert(hosts[other], grant);
@@ -55,9 +56,10 @@ impl Guard {
         Some(Permit::new(0, Action::LeaveVote(left)))
     }
 
-    /// Continues the grants that the last daemon has left, and its vote if they are enough.
+    /// Restores the grants that the previous daemon saved, and takes over its vote if they form a majority.
     ///
-    /// It is too late after the first poll, because a server may have been released since. So the driver uses each record only once.
+    /// Does nothing after the first poll, because the node may have released a grant since. For the same reason, the
+    /// caller must use each saved record only once.
     pub fn resume(
         &mut self,
         left: &LeftVote,
@@ -82,16 +84,16 @@ impl Guard {
 }
 
 impl LeftVote {
-    /// Returns the lease from the server at `host`, and its identity. `None` if there is none for the current ring, or it has ended.
+    /// Returns the saved lease and identity of the server at `host`, or `None` if there is no unexpired lease for the current ring.
     fn lease(&self, host: &str, now: Time, local: &Local) -> Option<(Lease, ServerIdentity)> {
-        // Of two spellings of one name, the exact one counts.
+        // If the name was saved in two spellings, prefer the exact match.
         let (name, &(heartbeat, renewed_at)) = self
             .leases
             .iter()
             .filter(|(name, _)| is_same_host(name, host))
             .min_by_key(|(name, _)| *name != host)?;
         let lease = Lease::new(heartbeat, renewed_at);
-        // If the timeout was changed meanwhile, the server may give this node up before the old lease ends.
+        // If the timeout has been changed, the server may time this node out before the saved lease expires.
         let usual = local.config.heartbeat;
         let has_same_timeout = [usual, vote_times::slow_heartbeat(usual)].contains(&heartbeat);
         let is_same_ring = local.membership.ring == Some(self.ring);

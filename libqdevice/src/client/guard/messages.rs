@@ -1,7 +1,8 @@
-//! The messages on which the guard of a server relies.
+//! Builds the messages on which the server's guard relies.
 //!
-//! A server learns from them which ring may get the vote, which vote the node has kept, and how long it must wait for the node.
-//! So the guard writes them itself, and records each one before it leaves. Only INIT is written elsewhere: see [`Greeting`](super::Greeting).
+//! These messages tell the server which ring the node is in, whether it has kept a vote, and how long its lease is. The node's guard builds
+//! them itself so that it always knows what the server has been told. The only exception is INIT, whose contents the handshake passes to
+//! the guard in a [`Greeting`](super::Greeting).
 
 use super::{Guard, Local, Permit};
 use crate::base::{Heuristics, Millis, Time, vote_times};
@@ -13,12 +14,12 @@ use crate::wire::{Echo, LeaseUpdate, Message, NodeListKind, NodeListReport, Opti
 pub struct Report {
     pub seq: u32,
     pub heuristics: Heuristics,
-    /// Whether to tell the server of a grant for this ring, so that it continues that grant.
+    /// Whether to report that the node still holds a grant for this ring, so that the server renews it.
     pub mentions_grant: bool,
 }
 
 impl Guard {
-    /// Returns the message that reports the configured nodes. `last_server` tells the server who has given the last vote.
+    /// Returns the message that lists the configured nodes. `last_server` says whether the last vote came from this server or another.
     pub fn report_nodes(
         &mut self,
         server: usize,
@@ -41,7 +42,7 @@ impl Guard {
         Permit::new(server, Action::Send(Message::NodeList(list)))
     }
 
-    /// Returns the message that reports the current ring. `None` until the server has got the configured nodes.
+    /// Returns the message that reports the current ring, or `None` if the list of configured nodes has not been sent yet.
     pub fn report_ring(
         &mut self,
         server: usize,
@@ -58,13 +59,13 @@ impl Guard {
             ..NodeListReport::membership(report.seq, membership.ring(), nodes)
         };
         if self.grants[server].has_leases() {
-            // The report has room for one statement. A vote that the partition cannot use is not worth keeping.
+            // The option holds only one value. `CannotUse` takes priority, because there is no point in keeping an unusable vote.
             list.lease = if self.can_use_vote(local) && !local.lacks_servers {
                 (report.mentions_grant && self.backs(server, local)).then_some(LeaseUpdate::Kept)
             } else {
                 Some(LeaseUpdate::CannotUse)
             };
-            // The server decides on this report, and must know by then whether the node serves.
+            // This report triggers the server's decision, which depends on whether the node is quorate.
             list.quorate = Some(membership.quorate);
             list.ring_time = Some(local.config.ring_time);
         }
@@ -80,13 +81,13 @@ impl Guard {
         Some(Permit::new(server, Action::Send(request)))
     }
 
-    /// Returns the message that changes the heartbeat, and so the length of the lease.
+    /// Returns the message that changes the heartbeat, and with it the length of the lease.
     ///
-    /// `None` without a connection, and for a heartbeat after which the server would not wait long enough:
+    /// Returns `None` if there is no connection, or if the server might not wait long enough with the new heartbeat because:
     ///
-    /// - a longer one than it assumes after a crash,
-    /// - a shorter one than that of an earlier lease that still runs, or
-    /// - a short one whose lease is just enough for a poll.
+    /// - it is longer than the heartbeat that the server assumes after a crash,
+    /// - it is shorter than the heartbeat of an earlier lease that has not expired, or
+    /// - it is shorter than usual, yet its lease is still just long enough to allow a poll.
     pub fn change_heartbeat(
         &mut self,
         server: usize,
@@ -116,12 +117,12 @@ impl Guard {
         Some(Permit::new(server, Action::Send(change)))
     }
 
-    /// Ends a grant, and returns the message that tells the server. It can then give the vote to others without a delay.
+    /// Releases a grant and returns the goodbye message, which lets the server hand over the vote without waiting for the lease.
     ///
-    /// The driver sends it after the poll of this call, and not if that fails. No later ACK of this connection counts, because
-    /// the server does not wait for its lease.
+    /// The daemon must send the message after this event's poll, and only if the poll succeeds. The guard ignores any further ACK on the
+    /// connection, because the server no longer honours its lease.
     ///
-    /// `None` if the message might end the grant of another link too. The server then waits for the lease.
+    /// Returns `None` if the message could also end a grant that is held on another link. The server then waits for the lease to expire.
     pub fn say_goodbye(&mut self, server: usize, seq: u32) -> Option<Permit> {
         let may_send = !self.may_end_other_grant(server);
         self.grants[server].release();
@@ -131,9 +132,9 @@ impl Guard {
         may_send.then(|| Permit::new(server, Action::SendGoodbye(goodbye)))
     }
 
-    /// Ends the lease, and returns the message that announces the end of this process.
+    /// Ends the lease and returns the message that tells the server that this process is exiting.
     ///
-    /// The server then waits for the vote of the last poll, but not for a poll in the next ring.
+    /// The server still waits for the last poll to time out, but knows that the process will not cast the vote in a later ring.
     pub fn announce_end(&mut self, server: usize, seq: u32) -> Permit {
         self.on_closed(server);
         self.end_lease(server);

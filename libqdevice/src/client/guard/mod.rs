@@ -1,20 +1,21 @@
-//! The guard of the node: the only code that can poll votequorum, or write a message on which the guard of a server relies.
+//! The node's guard, which is the only code that can poll votequorum or build a message on which the server's guard relies.
 //!
-//! **Invariant:** while this node is quorate by the vote, a majority of each set of arbiters waits for it. A server waits until
-//! the node releases it, with a confirmation of its NACK or a goodbye, or until the node's lease has ended. So the guard
+//! **Invariant:** while this node depends on the vote for its quorum, a majority of each set of arbiters is waiting for it. A server
+//! *waits* for a node by withholding the vote from other partitions until the node's lease expires or the node *releases* its grant, either
+//! by confirming a NACK or by saying goodbye. The guard maintains the invariant with four rules:
 //!
-//! 1. casts the vote only in the ring of the grants, and only while their leases outlast votequorum's timeout. That also
-//!    covers a kill of this process,
-//! 2. withdraws the vote as soon as too few of those grants are left, and again if an old message of corosync restores it,
-//! 3. ends the old quorum of a forming ring as soon as too few servers wait, and
-//! 4. releases a server only after votequorum has accepted the withdrawal. A confirmation also waits until votequorum has counted it.
-//!    A server may be known under two names, so a release also waits while it could end a grant under the other one.
+//! 1. It casts the vote only in the ring for which it was granted, and only if the leases will last until votequorum times the poll out.
+//!    The vote therefore expires in time even if this process is killed.
+//! 2. It withdraws the vote as soon as too few grants remain, and again if a delayed corosync message restores the vote.
+//! 3. While a new ring is forming, it gives up the previous ring's quorum as soon as too few servers are waiting.
+//! 4. It releases a grant only after votequorum has accepted the withdrawal, and confirms a NACK only after votequorum has also reported
+//!    the loss of quorum. Because two names may lead to the same server, it delays a release that could end another link's grant.
 //!
-//! Two votes need no lease: one with a [`Proof`], and one that an administrator has [forced](Guard::force).
+//! A vote needs no lease if the node has a [`Proof`], or if an administrator has [forced](Guard::force) it.
 //!
-//! The rest of the node is policy. It may leave out any message of a server, and may [wish](Wish) anything at any time. The guard
-//! relies on the module `node` for three things: no event is invented, every event of corosync is passed on, and every event and
-//! [deadline](Guard::next_deadline) ends with [`Guard::settle`], for the servers that the agreement counts.
+//! The code that calls the guard is *policy*, which may drop any message from a server and [request](Wish) any poll at any time. The guard
+//! trusts the `node` module to report only real events, to pass on every corosync event, and to call [`Guard::settle`] with the active
+//! arbiters after every event and [deadline](Guard::next_deadline). See docs/design/safety.md for the whole argument.
 
 mod grant;
 mod lease;
@@ -44,18 +45,18 @@ use crate::base::{Quorate, RingId, ServerIdentity, Time, Vote};
 use crate::wire::{Message, Plain, Relay};
 use outbox::{Outbox, is_confirmation};
 
-/// The facts that decide whether this node may vote. A `server` is the index of a link.
+/// Decides whether this node may cast the vote. In all methods, `server` is the index of the link to a server.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
 pub struct Guard {
     grants: Vec<Grant>,
     polls: Polls,
     proof: Proof,
-    /// Ring in which an administrator has forced the vote, and when the leases of the absent nodes must have ended.
+    /// The ring in which an administrator has forced the vote, and the time by which the absent nodes' leases will have expired.
     forced: Option<(RingId, Time)>,
     outbox: Outbox,
-    /// Servers that this call releases, or begins to release.
+    /// Servers whose grants the node has started to release during the current event.
     releasing: Vec<usize>,
-    /// The servers that have counted at the last [`settle`](Self::settle).
+    /// The active arbiters, as passed to the last call of [`settle`](Self::settle).
     quorum: Quorum,
 }
 
@@ -70,14 +71,14 @@ pub enum Wish {
 /// Result of [`Guard::settle`].
 #[derive(Debug)]
 pub struct Settlement {
-    /// Must precede all other actions of the call.
+    /// The poll, which must be performed before any other action for this event.
     pub poll: Option<Permit>,
     pub confirmations: Vec<Permit>,
 }
 
-/// Events of the servers.
+/// Events from the servers.
 impl Guard {
-    /// Adds a server. `id` is that of the server which has given the last vote under its name.
+    /// Adds a link to a server. `id` identifies the server that last granted the vote under this host name.
     pub fn add_server(&mut self, id: ServerIdentity) {
         self.grants.push(Grant::new(id));
     }
@@ -92,7 +93,7 @@ impl Guard {
         self.grants[server].open(greeting, local);
     }
 
-    /// Records the identity by which the nodes know the connected server.
+    /// Records the identity of the connected server, which is compared with the one in the agreement.
     pub fn on_identity(&mut self, server: usize, identity: ServerIdentity, local: &Local) {
         self.grants[server].identify(identity, local);
     }
@@ -121,14 +122,14 @@ impl Guard {
         lease.is_some_and(|lease| lease.on_refused(seq))
     }
 
-    /// Records the vote in a reply of a server.
+    /// Records the vote in a server's reply. Ignores a vote for any ring but the one that the node reported last.
     pub fn on_reply(&mut self, server: usize, vote: Vote, ring: RingId) {
         if !self.grants[server].is_reported(ring) {
             return;
         }
         match vote {
             Vote::Ack => {
-                // The server would take a late confirmation for the end of this grant.
+                // Drop any pending confirmation of an earlier NACK, which the server would mistake for a release of this grant.
                 self.outbox.forget_confirmation(server);
                 self.grants[server].accept(ring);
             }
@@ -138,17 +139,17 @@ impl Guard {
         }
     }
 
-    /// Records a vote that a server has pushed. Returns its confirmation, unless that must wait for the withdrawal.
+    /// Records a vote that a server has pushed. Returns the confirmation to send, or `None` if the vote must be withdrawn first.
     ///
-    /// A NACK for an earlier report is confirmed at once, unless the node may use a grant of that server.
+    /// A NACK for an outdated ring is confirmed immediately, unless the node may be using a grant from the same server.
     pub fn on_push(&mut self, server: usize, vote: Vote, ring: RingId, seq: u32) -> Option<Permit> {
-        // After a goodbye or the end of its lease, the connection cannot tell which report a NACK is for.
+        // After a goodbye or an expired lease, the guard no longer knows which ring it reported, so it ignores the vote.
         self.grants[server].connection_lease()?;
         let confirmation = Message::VoteInfoReply(Plain { seq: Some(seq) });
-        // A server counts only the confirmation of its latest vote.
+        // The server ignores confirmations of all but its latest vote.
         self.outbox.forget_confirmation(server);
         let grant = &self.grants[server];
-        // The confirmation ends every grant at the server, whichever ring the NACK names.
+        // A confirmation makes the server drop this node's grant, even if the NACK was for a different ring.
         let has_current_grant = grant.ring().is_some_and(|held| grant.is_reported(held));
         let may_use_grant = has_current_grant || self.may_end_other_grant(server);
         if vote == Vote::Nack && (grant.is_reported(ring) || may_use_grant) {
@@ -158,22 +159,22 @@ impl Guard {
             return None;
         }
         if vote == Vote::Nack && grant.is_held() {
-            // The node still waits under that grant, but the server may end it.
+            // The node still holds a grant for an earlier ring, but the server may drop it when it receives the confirmation.
             self.proof.note_gap();
         }
         self.on_reply(server, vote, ring);
         Some(Permit::new(server, Action::Send(confirmation)))
     }
 
-    /// Records the end of a connection. Its lease stays if the server waits for it.
+    /// Records that a connection has closed. The lease remains valid if the server honours it after a disconnect.
     pub fn on_closed(&mut self, server: usize) {
         self.outbox.forget(server);
         self.grants[server].close();
     }
 
-    /// Records that the server process `run` has refused the link `new` as a duplicate.
+    /// Records that the server process `run` has rejected link `new` as a duplicate connection.
     ///
-    /// If link `old` has led to that process and both are closed, its grant moves to `new`.
+    /// If link `old` led to the same process and both links are closed, the grant moves from `old` to `new`.
     pub fn on_other_name(&mut self, old: usize, new: usize, run: u64) {
         if self.grants[old].has_left(run) && self.grants[new].connection_lease().is_none() {
             self.grants[new] = self.grants[old].clone();
@@ -182,7 +183,7 @@ impl Guard {
     }
 }
 
-/// Events of corosync. `local` has the state after the event.
+/// Events from corosync. The caller must update `local` first.
 impl Guard {
     pub const fn polls(&self) -> &Polls {
         &self.polls
@@ -216,12 +217,12 @@ impl Guard {
         }
     }
 
-    /// Records that corosync has delivered a message which this daemon has sent after the last [probe](Self::probe_ring) began.
+    /// Records that corosync has delivered a message that this daemon sent after starting the current [probe](Self::probe_ring).
     pub fn on_probe_delivered(&mut self) {
         self.proof.on_probe_delivered();
     }
 
-    /// Records that this daemon is in a process group. corosync admits it only while its ring is formed.
+    /// Records that this daemon has joined a process group, which corosync only allows once the ring has formed.
     pub fn on_group(&mut self) {
         self.proof.note_formed_at_start();
     }
@@ -232,18 +233,18 @@ impl Guard {
         self.polls.on_busy(now);
     }
 
-    /// Records that votequorum has rejected the last poll, because it is in the next ring.
+    /// Records that votequorum has rejected the last poll because it has already moved to a newer ring.
     pub fn on_old_ring(&mut self) {
         self.outbox.hold_again();
         self.polls.on_old_ring();
     }
 }
 
-/// Event of an administrator.
+/// Commands from an administrator.
 impl Guard {
-    /// Records the word of an administrator that the absent nodes are off. Returns when it begins to back the vote in this ring.
+    /// Forces the vote in this ring, because an administrator has confirmed that the absent nodes are off. Returns when it takes effect.
     ///
-    /// An arbiter may have served an absent node until just before the command, however long this node has lost it.
+    /// The delay starts now even if this node lost its arbiter long ago, because an absent node may have only just renewed its lease.
     pub fn force(&mut self, now: Time, local: &Local) -> Time {
         let starts_at = now.after(local.longest_vote());
         self.forced = Some((local.membership.ring(), starts_at));
@@ -253,12 +254,12 @@ impl Guard {
 
 /// Calls that the policy may make at any time.
 impl Guard {
-    /// Stops polling under a grant of the open connection. The grant still covers the last poll.
+    /// Stops using the open connection's grant for new polls. A vote that has already been cast need not be withdrawn.
     pub fn pause(&mut self, server: usize) {
         self.grants[server].pause();
     }
 
-    /// Ends the lease of an earlier connection. Its grant stays only with a [`Proof`].
+    /// Ends a lease left over from an earlier connection. The grant ends with it, unless a [`Proof`] holds.
     pub fn end_lease(&mut self, server: usize) {
         self.grants[server].end_earlier_lease();
     }
@@ -268,7 +269,7 @@ impl Guard {
         self.grants[server].give_up();
     }
 
-    /// Sends an announcement once votequorum has accepted the poll that fits it.
+    /// Queues an announcement, which is sent once votequorum has accepted any withdrawal that the announced agreement requires.
     pub fn announce(&mut self, server: usize, relay: Relay) {
         self.outbox.hold(server, Message::Relay(relay));
     }
@@ -277,14 +278,15 @@ impl Guard {
         self.forced = None;
     }
 
-    /// Begins to check that no member has left the ring before the leases began. Returns whether to send a message for that.
+    /// Starts a probe, which checks that the ring was intact when the leases began. Returns whether the caller must
+    /// send a message to the ring.
     pub fn probe_ring(&mut self, now: Time, local: &Local) -> bool {
         has_leases(&self.grants, &self.quorum, now) && self.proof.begin_probe(local)
     }
 
-    /// Returns the request to end votequorum's wait for all nodes.
+    /// Returns the action that cancels votequorum's `wait_for_all`, or `None` if that would be unsafe.
     ///
-    /// A forced vote allows that. So does a vote that has returned to a ring which [has served](Proof::has_served).
+    /// It is safe if the vote is forced, or if this ring [has served](Proof::has_served) before and is casting the vote again.
     pub fn cancel_wait_for_all(&self, now: Time, local: &Local) -> Option<Permit> {
         let has_regained_vote = self.proof.has_served() && self.polls.cast_at().is_some();
         (has_regained_vote || self.is_forced(now, local))
@@ -292,9 +294,9 @@ impl Guard {
     }
 }
 
-/// Conclusions from the facts.
+/// Decisions based on the recorded events.
 impl Guard {
-    /// Limit of a vote that needs no lease.
+    /// Value of [`limit`](Self::limit) when there is no deadline for casting the vote.
     pub const UNLIMITED: Time = Time::from_millis(u64::MAX);
 
     /// Whether a server has granted the vote for the current ring, and has not asked the node to wait since.
@@ -302,7 +304,8 @@ impl Guard {
         self.grants[server].is_active(local)
     }
 
-    /// Returns the latest time at which the grant of a server allows a poll in favour. `None` unless it [backs](Self::backs) the vote.
+    /// Returns the latest time at which a server's grant allows the vote to be cast, or `None` if it does not
+    /// [back](Self::backs) this ring.
     pub fn limit(&self, server: usize, local: &Local) -> Option<Time> {
         if !self.backs(server, local) {
             None
@@ -317,7 +320,7 @@ impl Guard {
         self.limit(server, local).is_some_and(|limit| at <= limit)
     }
 
-    /// Returns when the forced vote begins, or has begun.
+    /// Returns the time from which a forced vote is in effect.
     pub fn forced_from(&self) -> Option<Time> {
         self.forced.map(|(_, starts_at)| starts_at)
     }
@@ -327,16 +330,17 @@ impl Guard {
             .is_some_and(|(ring, starts_at)| ring == local.membership.ring() && starts_at <= now)
     }
 
-    /// Whether the node may poll in favour now.
+    /// Whether the node may cast the vote now.
     pub fn may_cast(&self, now: Time, local: &Local, quorum: &Quorum) -> bool {
         self.is_forced(now, local)
             || !self.must_abstain(local)
                 && quorum.suffice(|server| self.allows_poll(server, now, local))
     }
 
-    /// Whether no grant lets this node vote.
+    /// Whether the node must not cast the vote, regardless of the grants that it holds.
     ///
-    /// A vote that is already cast stays when the wait for all nodes ends, because the quorum notification then follows.
+    /// If `wait_for_all` ends while the vote is already cast, the node keeps casting it, because the quorum
+    /// notification is about to follow.
     pub fn must_abstain(&self, local: &Local) -> bool {
         local.withholds_vote()
             || self.proof.doubts_quorum(local)
@@ -353,12 +357,12 @@ impl Guard {
         has_enough_votes && !local.withholds_vote() && !self.proof.has_lost_wait(local)
     }
 
-    /// Whether a majority of the grants outlasts the vote of the last poll.
+    /// Whether a majority of the grants will remain valid until votequorum times out the last poll.
     pub fn is_covered(&self, quorum: &Quorum) -> bool {
         quorum.suffice(|server| self.grants[server].covers_poll())
     }
 
-    /// Whether this call tells a server that the vote is withdrawn, or begins to do so.
+    /// Whether the node has started to release a grant during the current event.
     pub fn is_releasing(&self) -> bool {
         !self.releasing.is_empty()
     }
@@ -377,14 +381,14 @@ impl Guard {
             .min()
     }
 
-    /// Ends the grant of a server if neither a lease nor the proof upholds it. Returns whether the node has lost it, or its wait.
+    /// Ends a server's grant if its lease has expired and no proof holds. Returns whether the grant, or the server's wait, has just ended.
     pub fn expire(&mut self, server: usize, now: Time, local: &Local) -> bool {
         self.proof
             .expire(now, |at| has_leases(&self.grants, &self.quorum, at));
         self.grants[server].expire(now, local, &self.proof)
     }
 
-    /// Ends the grants of closed connections that may lead to a server which this call releases. Returns their servers.
+    /// Ends the grants on closed links that may be aliases of a server whose grant is being released. Returns those links.
     pub fn end_other_names(&mut self, quorum: &Quorum) -> Vec<usize> {
         let ended: Vec<usize> = (0..self.grants.len())
             .filter(|server| self.is_other_name_of_released(*server, quorum))
@@ -395,7 +399,7 @@ impl Guard {
         ended
     }
 
-    /// This only saves the wait of [`may_end_other_grant`](Self::may_end_other_grant), so it may miss a name.
+    /// A false negative is harmless here, because [`may_end_other_grant`](Self::may_end_other_grant) then delays the release.
     fn is_other_name_of_released(&self, server: usize, quorum: &Quorum) -> bool {
         let grant = &self.grants[server];
         let mut released = self
@@ -412,21 +416,21 @@ impl Guard {
             })
     }
 
-    /// Whether a release on this link could also end a grant that the node has, or is about to get, on another link.
+    /// Whether a release on link `released` could also end a grant that the node holds, or is about to receive, on another link.
     ///
-    /// Two names may lead to one server, whatever identities they have shown. Only two facts rule that out: the links count
-    /// together, or the other link has had an answer since this one was accepted.
+    /// Two host names may lead to the same server even if they have shown different identities. The other link is only known to be safe if
+    /// both belong to the same set of arbiters, or if its lease was renewed after the handshake on `released`.
     fn may_end_other_grant(&self, released: usize) -> bool {
         self.grants.iter().enumerate().any(|(server, grant)| {
             server != released
-                // After a failed withdrawal, votequorum still has the vote of a grant that has ended.
+                // If a withdrawal has failed, votequorum still has the vote even though the grant has ended.
                 && (grant.may_be_held() || self.polls.has_failed())
                 && !self.quorum.are_different_servers(server, released)
                 && !grant.has_outlived_accept_of(&self.grants[released])
         })
     }
 
-    /// Ends everything that has lost its basis. [`settle`](Self::settle) does this too.
+    /// Ends the grants, the forced vote and the timers that are no longer valid. [`settle`](Self::settle) calls this first.
     pub fn review(&mut self, now: Time, local: &Local, quorum: &Quorum) {
         for server in 0..self.grants.len() {
             self.expire(server, now, local);
@@ -437,14 +441,16 @@ impl Guard {
             .unconfirmed()
             .any(|server| quorum.counts(&[server]))
         {
-            // An arbiter that reaches the node can move even a forced vote.
+            // A NACK from an active arbiter overrides a forced vote.
             self.end_force();
         }
         self.polls.expire(now);
         self.update_cover(local);
     }
 
-    /// Ends a call: polls as wished if that is safe, or against if that is necessary. Then lets go of the messages that need not wait.
+    /// Finishes an event by deciding on the poll, and returns it with the queued messages that are now safe to send.
+    ///
+    /// The guard follows the policy's `wish` if that is safe, and withdraws the vote on its own initiative when necessary.
     pub fn settle(&mut self, wish: Wish, now: Time, local: &Local, quorum: &Quorum) -> Settlement {
         if self.quorum != *quorum {
             self.quorum = quorum.clone();
@@ -463,7 +469,7 @@ impl Guard {
         if self.polls.is_withdrawn() {
             self.proof.note_withdrawal(local);
         }
-        // A daemon that has inherited the quorum gets no further notification of it.
+        // A daemon that starts on a quorate node gets no quorum notification after its first poll, so check here as well.
         self.note_service(local);
         self.releasing.clear();
         Settlement {
@@ -489,7 +495,8 @@ impl Guard {
         }
     }
 
-    /// Whether a server still waits after this call. One whose confirmation no longer waits for the count does not.
+    /// Whether a server will still be waiting for this node after the current event. It will not if a held confirmation is about to be sent
+    /// because the wait for the quorum notification has timed out.
     fn keeps_waiting(&self, server: usize) -> bool {
         let is_confirming = self.outbox.unconfirmed().any(|to| to == server);
         self.grants[server].waits() && (!is_confirming || self.polls.may_wait_for_count())
@@ -506,7 +513,7 @@ impl Guard {
         for grant in &mut self.grants {
             grant.set_covers_poll(false);
             if forms_without_vote && grant.waits() && !grant.is_held() {
-                // This server may not hear that the ring is quorate, and then has no reason to wait for the node.
+                // Without a grant, the server only waits for a node that it knows to be quorate, and it may never learn that of this ring.
                 grant.stop_relying();
             }
         }
@@ -518,8 +525,8 @@ impl Guard {
         Permit::new(0, cast)
     }
 
-    /// A grant that has once allowed the last poll covers it until the grant ends. A shorter heartbeat does not shorten
-    /// the server's wait for that poll.
+    /// Marks the grants that last until votequorum times out the last poll. A grant stays marked even if its heartbeat is shortened later,
+    /// because the server remembers the longer lease.
     fn update_cover(&mut self, local: &Local) {
         for server in 0..self.grants.len() {
             let covers_poll = self.polls.cast_at().is_some_and(|at| {
@@ -545,7 +552,7 @@ impl Guard {
             if !is_vote_known || !is_confirmation(message) {
                 return is_vote_known;
             }
-            // A C server takes a late confirmation for that of a later ACK, which it then never sends.
+            // Do not keep a C server waiting. It would mistake a late confirmation for that of its next ACK, and never send the ACK.
             let may_go = (!awaits_count || !self.grants[server].has_leases())
                 && !awaiting_other_link.contains(&server);
             if may_go {
@@ -556,7 +563,7 @@ impl Guard {
     }
 }
 
-/// Whether the leases of a majority last beyond this time.
+/// Whether a majority of the servers has granted leases that expire later than `at`.
 fn has_leases(grants: &[Grant], quorum: &Quorum, at: Time) -> bool {
     quorum.suffice(|server| grants[server].is_leased_beyond(at))
 }

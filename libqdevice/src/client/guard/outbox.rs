@@ -1,14 +1,14 @@
-//! Messages that rely on a withdrawn vote: confirmations of a NACK, and announcements.
+//! Queue for NACK confirmations and announcements, which must not be sent until the vote has been withdrawn.
 
 use super::permit::Permit;
 use crate::client::event::Action;
 use crate::wire::Message;
 
-/// The messages that wait for a poll or for its count, each with its server.
+/// Messages that are waiting for a poll or a quorum notification, each paired with the index of its server.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
 pub(super) struct Outbox {
     held: Vec<(usize, Message)>,
-    /// Messages that the last call has let go. The driver skips them if the poll fails.
+    /// Messages handed to the daemon after the last event. They are kept because the daemon discards them if the poll fails.
     let_go: Vec<(usize, Message)>,
 }
 
@@ -17,7 +17,7 @@ impl Outbox {
         self.held.is_empty()
     }
 
-    /// Returns the servers whose confirmations are held.
+    /// Returns the servers for which a NACK confirmation is queued.
     pub(super) fn unconfirmed(&self) -> impl Iterator<Item = usize> {
         self.held
             .iter()
@@ -25,14 +25,14 @@ impl Outbox {
             .map(|(server, _)| *server)
     }
 
-    /// Holds a message in place of an earlier one of its kind.
+    /// Queues a message, replacing any queued message of the same type for the same server.
     pub(super) fn hold(&mut self, server: usize, message: Message) {
         self.held
             .retain(|(to, held)| *to != server || held.msg_type() != message.msg_type());
         self.held.push((server, message));
     }
 
-    /// Holds the messages of the last call again, because its poll has failed.
+    /// Puts the last event's messages back in the queue after its poll has failed.
     pub(super) fn hold_again(&mut self) {
         self.held.append(&mut self.let_go);
     }
@@ -47,7 +47,7 @@ impl Outbox {
             .retain(|(to, message)| *to != server || !is_confirmation(message));
     }
 
-    /// Lets go of each message for which `may_go` returns true.
+    /// Removes and returns the queued messages for which `may_send` returns true.
     pub(super) fn let_go(
         &mut self,
         mut may_go: impl FnMut(usize, &Message) -> bool,

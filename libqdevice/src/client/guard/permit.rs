@@ -16,7 +16,7 @@ impl Permit {
         Self { server, action }
     }
 
-    /// Whether votequorum or a server relies on an action. The node outputs such an action only from a permit.
+    /// Whether an action affects safety, and may therefore only be performed with a permit.
     pub fn is_needed_for(action: &Action) -> bool {
         if let Action::Send(message) | Action::SendLast(message) = action {
             return is_relied_on(message);
@@ -40,7 +40,7 @@ impl Permit {
     }
 }
 
-/// Whether a message can give a ring the vote, name the nodes, renew or shorten a lease, or release a server.
+/// Whether the server's guard relies on a message: a membership report, a node list, a change or renewal of the lease, or a release.
 fn is_relied_on(message: &Message) -> bool {
     if let Message::SetOption(options) = message {
         options.lease.is_some() || options.heartbeat.is_some()

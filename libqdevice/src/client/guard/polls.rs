@@ -1,4 +1,4 @@
-//! The last poll, and what votequorum has made of it.
+//! Tracks the last poll and its effect in votequorum.
 
 use crate::base::{Millis, Time, Vote};
 use crate::client::local::Local;
@@ -6,35 +6,36 @@ use crate::client::local::Local;
 /// State of this node's vote in votequorum.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
 pub struct Polls {
-    /// Time of the last poll, and whether it was in favour. `None` before the first one.
+    /// Time of the last poll, and whether it cast the vote. `None` before the first poll.
     last: Option<(Time, bool)>,
     effect: Effect,
     count: Count,
-    /// Whether votequorum has reported a quorum that needs the vote since the last poll.
+    /// Whether a notification since the last poll has reported a quorum that is only possible with the vote.
     has_counted_vote: bool,
-    /// Whether votequorum has rejected the last poll for a ring that the daemon does not know yet.
+    /// Whether votequorum rejected the last poll because it is in a newer ring, which it has not reported to the daemon yet.
     is_rejected: bool,
 }
 
 /// Effect of the last poll.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
 enum Effect {
-    /// corosync waits for a poll with its new ring, and counts no vote until then.
+    /// A new ring is forming, so the last poll no longer applies and corosync is waiting for a new one.
     #[default]
     Outdated,
     /// No failure has been reported.
     Accepted,
-    /// corosync was busy, so an earlier poll is still in force. `retry_at` is `None` once that time has come.
+    /// corosync was busy, so an earlier poll is still in effect. `retry_at` becomes `None` when the retry is due.
     Failed { retry_at: Option<Time> },
 }
 
-/// How long a confirmation may wait until votequorum has counted a withdrawal.
+/// Limit on how long a NACK confirmation is held back until votequorum reports the loss of quorum.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
 enum Count {
-    /// The ring has formed. Without the token, votequorum counts only in the next one.
+    /// There is no limit in a formed ring. If the token is lost, the notification only arrives in the next ring.
     #[default]
     Awaited,
-    /// The ring is forming. A member without a daemon delays that for `sync_timeout`, when the winner would lose its quorum too.
+    /// A forming ring has a deadline. A member whose daemon is dead delays the notification for `sync_timeout`, and by then the winning
+    /// partition would have lost its quorum too.
     AwaitedUntil(Time),
     GivenUp,
 }
@@ -43,7 +44,7 @@ impl Polls {
     /// Delay before a poll is repeated, if corosync was busy. The C program waits for its next poll interval.
     pub const RETRY_DELAY: Millis = Millis(100);
 
-    /// Returns the time of the last poll, and whether it was in favour.
+    /// Returns the time of the last poll, and whether it cast the vote.
     pub const fn last(&self) -> Option<(Time, bool)> {
         self.last
     }
@@ -56,7 +57,7 @@ impl Polls {
         }
     }
 
-    /// Whether corosync waits for a poll with the current ring.
+    /// Whether corosync is still waiting for the first poll in the current ring.
     pub fn is_due(&self) -> bool {
         self.effect == Effect::Outdated
     }
@@ -70,12 +71,12 @@ impl Polls {
         self.effect == Effect::Accepted && self.cast_at().is_none()
     }
 
-    /// Whether votequorum counts the vote although it has accepted a withdrawal. A delayed message of corosync causes that.
+    /// Whether votequorum appears to be counting a vote that was withdrawn, which a delayed corosync message can cause.
     pub(super) fn may_be_restored(&self) -> bool {
         self.is_withdrawn() && self.has_counted_vote
     }
 
-    /// Whether votequorum has the vote of the last poll, rather than that of an earlier poll or daemon.
+    /// Whether this daemon's last poll is in effect. If not, votequorum may still hold a vote from an earlier poll or daemon.
     pub(super) const fn is_vote_known(&self) -> bool {
         self.last.is_some() && !self.has_failed() && !self.is_rejected
     }
@@ -121,7 +122,7 @@ impl Polls {
     pub(super) fn on_quorum(&mut self, local: &Local) {
         self.count = Count::Awaited;
         if let (Effect::Outdated, Some((at, _))) = (self.effect, self.last) {
-            // The ring has formed without a poll, so votequorum has given up the vote.
+            // The ring has formed without a poll, which means that votequorum has timed out the device and dropped its vote.
             self.record(at, Vote::Nack);
         }
         self.has_counted_vote = local.is_quorum_at_stake();

@@ -1,37 +1,41 @@
-//! The proof that a vote needs no lease, because no other partition can become quorate.
+//! Tracks whether the node can prove that no other partition can become quorate, in which case its vote needs no lease.
 //!
-//! It exists only with `lms` and `wait_for_all`:
+//! With `wait_for_all`, a node that has lost quorum cannot regain it until it sees all nodes again. With `lms`, the remaining nodes use
+//! this to stay quorate when they lose the arbiter too. The proof holds if all of the following are true:
 //!
-//! - This partition is quorate, and every configured node has announced that it [waits for all](Local::waits_for_all).
-//! - At most one node is absent. It [cannot be quorate without the vote](Local::withholds_vote).
-//! - This daemon has not withdrawn the vote since the last ring of all nodes. It has had leases without a gap, from a time in that
+//! - This partition is quorate, and every configured node has announced that it [waits for all nodes](Local::waits_for_all).
+//! - At most one node is absent, and it [cannot be quorate without the vote](Local::withholds_vote). With several absent nodes, one could
+//!   end another's wait unnoticed while their ring forms.
+//! - This daemon has not withdrawn the vote since all nodes were last in one ring. It has held leases continuously from some point in that
 //!   ring until the absent node must have lost its old quorum.
-//! - The old quorum of the absent node lasts longer if its corosync forms ring after ring. It then [casts no vote](Proof::doubts_quorum),
-//!   and neither does a daemon that starts alone, until it knows that its ring has formed.
-//! - If an old message [ends the wait](Proof::has_lost_wait) of that node, it casts no vote. Several absent nodes could end one
-//!   another's wait while their ring forms, and nothing would show that.
 //!
-//! The algorithm `test` needs no proof, because it gives every partition the vote.
+//! The absent node does its part by casting no vote whenever these conditions could mislead the others:
 //!
-//! # Why a ring that has served may end its wait
+//! - Its old quorum [may have lasted longer than they expect](Proof::doubts_quorum), because corosync keeps starting new rings, or because
+//!   its daemon has started alone and does not know yet whether the ring has formed.
+//! - A delayed corosync message has [ended its wait](Proof::has_lost_wait).
 //!
-//! The proof relies on the wait of the absent node. Yet that node [ends its wait](super::Guard::cancel_wait_for_all) if its ring
-//! [has served](Proof::has_served) and gets the vote again. The others have no proof in that case:
+//! The `test` algorithm needs no proof, because it gives every partition the vote.
 //!
-//! 1. While a node holds leases from a majority, no other ring gets the vote. That is so after a crash of a server too.
-//! 2. So a proof needs [unbroken leases](Continuity) since a time at which the absent node had not served alone.
-//! 3. The ring of all nodes does not show such a time, because a node may notice the split late. Nor does a grant for that ring,
-//!    because a server may have forgotten the split. But corosync delivers a message only with the token. So the node
-//!    [sends itself one](super::Guard::probe_ring) when its leases begin.
+//! # Why a ring that has served may cancel its wait
 //!
-//! A C node keeps its vote without any proof. Beside one, a ring [counts as having served](Service) only when the absent nodes
-//! must have lost their old quorum. With `ffsplit`, every vote ends with its server, and nothing relies on the wait.
+//! The proof relies on the absent node waiting, yet a node [cancels its wait](super::Guard::cancel_wait_for_all) if its ring
+//! [has served](Proof::has_served) and regains the vote. This is safe because the other nodes cannot have a proof in that case:
+//!
+//! 1. While a node holds leases from a majority, no other ring gets the vote, even if a server crashes.
+//! 2. If its leases have been [continuous](Continuity) since before the split, the absent node therefore cannot have served alone.
+//! 3. Being in the full ring does not show that the leases began before the split, because a node may notice the split late. Neither does a
+//!    grant for that ring, because the server may have forgotten the split. However, corosync only delivers messages while the ring is
+//!    intact, so the node [sends itself one](super::Guard::probe_ring) when its leases begin.
+//!
+//! A C node keeps its vote without any proof. If the cluster may contain one, a ring is only [considered to have served](Service) once the
+//! absent nodes must have lost their old quorum. None of this matters with `ffsplit`, where every vote needs a lease.
 
 use crate::base::{Algorithm, Millis, Quorate, Time, Vote, vote_times};
 use crate::client::local::Local;
 use crate::vote::WaitForAll;
 
-/// The history of the current ring, as far as the proof needs it.
+/// The history from which the node determines whether it may keep the vote without a lease.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
 pub struct Proof {
     absent_quorum: AbsentQuorum,
@@ -40,14 +44,14 @@ pub struct Proof {
     own_quorum: OwnQuorum,
 }
 
-/// Whether the leases of this node are unbroken since a time at which no node outside its ring had served.
+/// Whether this node has held leases continuously since before any node outside its ring could have served.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
 enum Continuity {
     #[default]
     Unknown,
-    /// The leases are unbroken since this node has sent a message to its ring.
+    /// The node has sent a probe message to its ring, and has held leases ever since.
     Probing,
-    /// corosync has delivered that message, so no member had left the ring.
+    /// corosync has delivered the probe, so the ring was still intact when it was sent.
     Known,
 }
 
@@ -56,45 +60,46 @@ enum Continuity {
 enum Service {
     #[default]
     None,
-    /// An absent C node may have its old quorum until this time. It could still get the vote, and would keep it.
+    /// The node is quorate, but must remain so until this time. Before then, an absent C node could still get the vote and keep it.
     CountsFrom(Time),
     Counts,
 }
 
-/// Age of the quorum of this node, on which the proof of the others relies while it is alone.
+/// How recently this node's quorum was confirmed. While the node is alone, the others' proof assumes that its old quorum ends in time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
 enum OwnQuorum {
-    /// The daemon has found it at its start. votequorum does not tell whether the ring has formed.
+    /// The quorum dates from before the daemon started, and votequorum does not say whether the ring has formed.
     #[default]
     Inherited,
     Current,
-    /// The node is alone, and no ring has formed since. The others expect its quorum to end at this time.
+    /// The node is alone in a ring that is still forming. The other nodes assume that its old quorum ends by this time.
     Until(Time),
     Outdated,
 }
 
-/// Quorum of the nodes outside the ring, as far as this node knows it.
+/// This node's knowledge of whether the nodes outside its ring can still be quorate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
 enum AbsentQuorum {
-    /// No node is absent, or the absent ones have lost their quorum since this node has had the vote.
+    /// Either no node is absent, or the absent nodes lost their quorum while this node held the vote.
     Lost,
-    /// This node has not cast the vote in this ring yet, so they may still get it. Their old quorum may last until this time.
+    /// The absent nodes may keep their old quorum until this time. They may also still get the vote, because this node
+    /// has not cast it in the current ring yet.
     BeforeVote(Time),
-    /// They may have their old quorum until this time.
+    /// This node has cast the vote, but the absent nodes may keep their old quorum until this time.
     Until(Time),
-    /// They may have had the vote since the last ring of all nodes: this daemon has withdrawn its own, has had a gap between its
-    /// leases, or has started later. Or a ring has begun without `wait_for_all`, or a reload has changed the configured nodes.
+    /// The absent nodes may have had the vote since all nodes were last together. This is assumed after a daemon start, a withdrawal, a gap
+    /// between leases, a change of the node list, or a ring that began without `wait_for_all`.
     #[default]
     Unknown,
 }
 
 impl Proof {
-    /// Whether this node keeps its vote without a lease.
+    /// Whether this node may keep its vote without a lease.
     pub fn holds(&self, local: &Local) -> bool {
         let is_proved = local.agreed.is_some_and(|agreed| agreed.all_wait_for_all)
             && local.absent_nodes() <= 1
             && self.absent_quorum == AbsentQuorum::Lost;
-        // The announcements lag behind a change of votequorum until the end of the call.
+        // Check the running votequorum too, because the announcements are only updated at the end of the current event.
         let wait_for_all = if is_proved {
             local.membership.running.wait_for_all
         } else {
@@ -103,21 +108,21 @@ impl Proof {
         local.algorithm_keeps_vote(wait_for_all)
     }
 
-    /// Whether this node has been quorate in this ring while it cast the vote, and so no other node keeps one without a lease.
+    /// Whether this node has been quorate with the vote in the current ring, which means that no node outside the ring has a proof.
     pub const fn has_served(&self) -> bool {
         matches!(self.service, Service::Counts)
     }
 
-    /// Whether this node waits for the delivery of its own message.
+    /// Whether this node is waiting for corosync to deliver its probe message.
     pub fn is_probing(&self) -> bool {
         self.continuity == Continuity::Probing
     }
 
-    /// Whether this node is alone without quorum and no longer waits for all, although the others may rely on that.
+    /// Whether votequorum has stopped waiting for all nodes on this isolated, inquorate node, although the others may rely on that wait.
     ///
-    /// Only an old message of corosync causes this. An administrator who cancels the wait either makes the node quorate, or
-    /// votequorum begins to wait again. A node that has served in this ring may do so again, or a short loss of its arbiter
-    /// would stop it for good. The others have no proof then.
+    /// Only a delayed corosync message causes this state. If an administrator cancels the wait, the node either becomes quorate or starts
+    /// waiting again. A node that has already served in this ring is exempt, because the others cannot have a proof, and a brief outage of
+    /// its arbiter would otherwise stop it permanently.
     pub fn has_lost_wait(&self, local: &Local) -> bool {
         let membership = &local.membership;
         membership.has_ended_wait
@@ -127,7 +132,7 @@ impl Proof {
             && may_others_rely_on_wait(local)
     }
 
-    /// Whether the quorum of this node may be older than the proof of the others.
+    /// Whether this node may have kept its old quorum for longer than the other nodes' proof assumes.
     pub fn doubts_quorum(&self, local: &Local) -> bool {
         matches!(self.own_quorum, OwnQuorum::Inherited | OwnQuorum::Outdated)
             && local.absent_nodes() > 0
@@ -141,10 +146,10 @@ impl Proof {
         }
     }
 
-    /// Records until when a node outside the new ring may be quorate, even if its daemon is dead.
+    /// Handles a new ring by calculating how long an absent node may remain quorate, even if its daemon is dead.
     ///
-    /// Its ring may begin later than this one, and then waits for its own `sync_timeout`. That is at most three times its
-    /// `timeout`, or it does not announce that it waits for all.
+    /// The absent node may start its new ring later than this one, and then keeps its quorum for its own `sync_timeout`. A node only
+    /// announces that it waits for all nodes if its `sync_timeout` is at most three times its `timeout`, which bounds that time.
     pub(super) fn on_ring(&mut self, now: Time, local: &Local) {
         self.absent_quorum = if local.absent_nodes() == 0 {
             AbsentQuorum::Lost
@@ -157,11 +162,11 @@ impl Proof {
             AbsentQuorum::Unknown
         };
         if self.is_probing() {
-            // corosync delivers the message in the new ring, which says nothing about the old one.
+            // The probe will now be delivered in the new ring, which proves nothing about the old one.
             self.continuity = Continuity::Unknown;
         }
         self.service = Service::None;
-        // The others have a proof only while a single node is absent.
+        // The other nodes can only have a proof if this node is alone.
         if local.membership.nodes.ids().count() > 1 {
             self.own_quorum = OwnQuorum::Current;
         } else if self.own_quorum == OwnQuorum::Current {
@@ -169,7 +174,7 @@ impl Proof {
         }
     }
 
-    /// Records a change of the configured nodes. What this node knew of the earlier ones says nothing about these.
+    /// Handles a change of the node list, which invalidates everything known about the absent nodes.
     pub(super) fn on_node_list(&mut self, local: &Local) {
         self.absent_quorum = if local.absent_nodes() == 0 {
             AbsentQuorum::Lost
@@ -178,7 +183,8 @@ impl Proof {
         };
     }
 
-    /// Records a poll in favour. Until the first one in this ring, the absent node may have had the vote and begun another ring.
+    /// Records that the vote was cast. The first such poll in a ring extends the wait, because until then the absent node may have had the
+    /// vote and started yet another ring.
     pub(super) fn on_vote(&mut self, now: Time, local: &Local) {
         if let AbsentQuorum::BeforeVote(old_end) = self.absent_quorum {
             let end = now.after(with_drift(longest_sync_timeout(local)));
@@ -186,21 +192,21 @@ impl Proof {
         }
     }
 
-    /// Records a quorum notification. It shows a formed ring, except that a new daemon gets one in any case.
+    /// Records a quorum notification. This normally means that the ring has formed, but a new daemon gets one even while it is forming.
     pub(super) fn on_quorum(&mut self, local: &Local) {
         if self.own_quorum != OwnQuorum::Inherited || local.membership.quorate == Quorate::No {
             self.own_quorum = OwnQuorum::Current;
         }
     }
 
-    /// Records that the ring in which this daemon has started was formed, or has formed without its vote.
+    /// Records that the ring in which this daemon started has formed without needing a vote from this daemon.
     pub(super) fn note_formed_at_start(&mut self) {
         if self.own_quorum == OwnQuorum::Inherited {
             self.own_quorum = OwnQuorum::Current;
         }
     }
 
-    /// Records that the node is quorate in a formed ring, after a poll in favour at `cast_at`.
+    /// Records that the node is quorate in a formed ring, having last cast the vote at `cast_at`.
     pub(super) fn note_service(&mut self, cast_at: Time, local: &Local) {
         self.service = match self.service {
             Service::None if may_c_node_keep_vote(local) => {
@@ -211,7 +217,7 @@ impl Proof {
         };
     }
 
-    /// Begins to wait for a message of this node, if its delivery is needed for a later proof. Returns whether that is so.
+    /// Starts a probe if a later proof would need one. Returns whether it was started.
     pub(super) fn begin_probe(&mut self, local: &Local) -> bool {
         let begins = self.continuity == Continuity::Unknown
             && self.absent_quorum == AbsentQuorum::Lost
@@ -228,7 +234,7 @@ impl Proof {
         }
     }
 
-    /// Records that the servers may give the vote to others. A proof that already holds stays, until the next ring.
+    /// Records a gap in the leases, during which another partition may get the vote. An established proof stays valid until the next ring.
     pub(super) fn note_gap(&mut self) {
         self.continuity = Continuity::Unknown;
         if self.absent_quorum != AbsentQuorum::Lost {
@@ -236,9 +242,9 @@ impl Proof {
         }
     }
 
-    /// Records that the forming ring must give up its quorum, even if votequorum is too busy for that poll.
+    /// Marks the old quorum of a forming ring as outdated, even if votequorum turns out to be too busy to accept the withdrawal.
     ///
-    /// A daemon that has hung reads the start of the ring late, so that quorum may be older than it seems.
+    /// A daemon that was stalled learns of the new ring late, so the quorum may be older than it appears.
     pub(super) const fn outdate_own_quorum(&mut self) {
         if let OwnQuorum::Until(_) = self.own_quorum {
             self.own_quorum = OwnQuorum::Outdated;
@@ -251,12 +257,12 @@ impl Proof {
         }
     }
 
-    /// Ends the times that are over. `has_leases` tells whether the leases of a majority last beyond a time.
+    /// Handles the deadlines that have passed. `has_leases` returns whether a majority of the leases lasts beyond a given time.
     pub(super) fn expire(&mut self, now: Time, has_leases: impl Fn(Time) -> bool) {
         if matches!(self.own_quorum, OwnQuorum::Until(end) if end <= now) {
             self.own_quorum = OwnQuorum::Outdated;
         }
-        // After a suspend, one call can see both ends. The proof comes too late for leases that have ended first.
+        // After a suspend, both this deadline and the leases may have expired. The proof only holds if the leases lasted longer.
         if matches!(self.absent_quorum, AbsentQuorum::Until(end) if end <= now && has_leases(end)) {
             self.absent_quorum = AbsentQuorum::Lost;
         }
@@ -266,7 +272,7 @@ impl Proof {
     }
 }
 
-/// Returns how long after the begin of this ring an absent node can have its old quorum.
+/// Returns how long an absent node can keep its old quorum, measured from the start of this node's ring.
 fn longest_old_quorum(local: &Local) -> Millis {
     let sync_timeout = longest_sync_timeout(local);
     with_drift(Millis(
@@ -274,7 +280,7 @@ fn longest_old_quorum(local: &Local) -> Millis {
     ))
 }
 
-/// Returns how long any node that waits for all can keep its quorum in a forming ring.
+/// Returns the longest time for which a node with `wait_for_all` can keep its old quorum while a ring forms.
 fn longest_sync_timeout(local: &Local) -> Millis {
     let heartbeat = local
         .agreed

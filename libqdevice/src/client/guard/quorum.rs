@@ -1,13 +1,13 @@
-//! Joint quorum of servers.
+//! Majorities of servers, including the joint majority that is needed while the arbiters change.
 //!
-//! Each server backs only one partition, so two partitions never have a majority of the same set. The servers do not know of
-//! each other, and C servers work as well.
+//! Each server votes for only one partition, so two partitions can never both have a majority of the same set. This needs no communication
+//! between the servers, and therefore works with C servers too.
 
-/// The servers that count. The vote needs more than half of each set.
+/// The sets of active arbiters. A node needs grants from a majority of each set to cast the vote.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
 pub struct Quorum {
     sets: Vec<Set>,
-    /// Pairs of links that are known to lead to one server.
+    /// Pairs of links that are known to lead to the same server.
     other_names: Vec<(usize, usize)>,
 }
 
@@ -15,7 +15,7 @@ pub struct Quorum {
 type Set = Vec<Option<usize>>;
 
 impl Quorum {
-    /// Creates the quorum of these sets. A link that stands twice in a set counts once.
+    /// Creates a quorum from these sets, ignoring duplicate links within a set.
     pub fn new(mut sets: Vec<Set>, other_names: Vec<(usize, usize)>) -> Self {
         for set in &mut sets {
             for index in 0..set.len() {
@@ -27,13 +27,13 @@ impl Quorum {
         Self { sets, other_names }
     }
 
-    /// Whether the matching servers are enough for the vote.
+    /// Whether the servers that satisfy `matches` form a majority of every set.
     pub fn suffice(&self, matches: impl Fn(usize) -> bool) -> bool {
         let (matching, all) = self.tally(matches);
         matching > all / 2
     }
 
-    /// Returns how many servers match, and how many count. During a change, for the set that has the fewest to spare.
+    /// Returns the number of matching servers and the size of their set. Of several sets, it uses the one with the weakest majority.
     pub fn tally(&self, matches: impl Fn(usize) -> bool) -> (usize, usize) {
         self.sets
             .iter()
@@ -45,19 +45,19 @@ impl Quorum {
             .unwrap_or_default()
     }
 
-    /// Whether one set contains all these servers.
+    /// Whether all of these servers are active arbiters in the same set.
     pub fn counts(&self, servers: &[usize]) -> bool {
         self.sets
             .iter()
             .any(|set| servers.iter().all(|server| set.contains(&Some(*server))))
     }
 
-    /// Returns each link whose server is connected under another name, with the link that has the connection.
+    /// Returns pairs of an alias link and the link that is actually connected to the same server.
     pub(super) fn other_names(&self) -> &[(usize, usize)] {
         &self.other_names
     }
 
-    /// Whether two links count together, and are not known to lead to one server.
+    /// Whether two links belong to the same set and are not known to be aliases of one server.
     pub(super) fn are_different_servers(&self, first: usize, second: usize) -> bool {
         self.counts(&[first, second]) && !self.are_one_server(first, second)
     }

@@ -23,7 +23,7 @@ use crate::wire::{
 pub(super) struct Handshake {
     step: Step,
     seq: LastSeq,
-    /// Identity that the certificate of the server shows.
+    /// Identity derived from the server's certificate.
     certified: ServerIdentity,
     /// When the last request was sent.
     sent_at: Time,
@@ -40,7 +40,7 @@ enum Step {
     StartTls {
         certificate_requested: bool,
     },
-    /// The lease begins with this message, and with the heartbeat in it.
+    /// The first lease starts when INIT is sent, and uses the heartbeat announced in it.
     Init {
         ring: RingId,
         protection: Protection,
@@ -67,8 +67,7 @@ impl Handshake {
         }
     }
 
-    /// Returns until when the rest of the handshake may take, if a reply arrives now. That exceeds the connect timeout only
-    /// on a slow link.
+    /// Returns the deadline for the rest of the handshake after a reply. It is only later than the connect timeout on a slow link.
     pub(super) fn deadline_after_reply(&self, turn: &Turn<'_>) -> Time {
         let limit = self.pace.limit(&turn.local.config);
         let round_trip = u32::try_from(turn.now.since(self.sent_at)).unwrap_or(u32::MAX);
@@ -85,7 +84,7 @@ impl Handshake {
         self.step == Step::PreInit
     }
 
-    /// Whether the server has proved as much as the configuration asks for.
+    /// Whether the server has been authenticated to the extent that the configuration requires.
     pub(super) const fn is_verified(&self) -> bool {
         matches!(self.step, Step::Init { .. })
     }
@@ -213,7 +212,7 @@ impl Handshake {
         let all_use_leases = agreed.is_some_and(|agreed| agreed.with_all_nodes)
             && config.wait_for_all == WaitForAll::No
             && membership.running.wait_for_all == WaitForAll::No;
-        // A restarted server learns only from this heartbeat how long the kept vote lasts.
+        // A restarted server derives the expiry of a kept vote from this heartbeat, so it must cover the kept lease.
         let heartbeat = self
             .kept_heartbeat
             .map_or(config.heartbeat, |kept| kept.max(config.heartbeat));

@@ -14,10 +14,10 @@ pub(in crate::client) struct Membership {
     /// All nodes known to votequorum, including the device.
     pub(in crate::client) quorum_nodes: NodeList,
     pub(in crate::client) running: RunningVotes,
-    /// Whether votequorum has said that it does not wait for all nodes.
+    /// Whether votequorum has reported that it is not waiting for all nodes.
     ///
-    /// That can be so without quorum. When the members withdraw their votes, the message of the last one still has the flag
-    /// "quorate", which ends the wait of the others. [C: `message_handler_req_exec_votequorum_nodeinfo` in exec/votequorum.c]
+    /// This can happen on an inquorate node. When the members withdraw their votes, the last one to do so still sends the "quorate" flag,
+    /// which ends the wait on the others. [C: `message_handler_req_exec_votequorum_nodeinfo` in exec/votequorum.c]
     pub(in crate::client) has_ended_wait: bool,
 }
 
@@ -44,13 +44,14 @@ impl Membership {
         }
     }
 
-    /// Whether the votes of the members and the device are a quorum, once votequorum does not wait for all nodes.
+    /// Whether the members and the device together have enough votes for quorum, ignoring `wait_for_all`.
     pub(in crate::client) fn has_quorum_with_vote(&self, votes: &ConfiguredVotes) -> bool {
         let (with_device, quorum) = self.votes_and_quorum(votes);
         with_device >= quorum
     }
 
-    /// A node without quorum begins to wait in every new ring, and cmap cannot tell that before the ring has formed.
+    /// Whether `wait_for_all` is blocking quorum. An inquorate node waits again in every new ring, but cmap only shows
+    /// this once it has formed.
     fn is_waiting_for_all(&self) -> bool {
         self.running.wait_for_all == WaitForAll::Yes
             && self.quorate == Quorate::No

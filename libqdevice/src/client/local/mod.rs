@@ -1,4 +1,4 @@
-//! The facts of the own cluster, and their meaning for the vote.
+//! The node's view of its own cluster, and the conclusions about the vote that follow from it.
 
 pub(super) mod membership;
 pub(super) mod running_votes;
@@ -9,38 +9,38 @@ use crate::vote::WaitForAll;
 use membership::Membership;
 use running_votes::RunningVotes;
 
-/// Facts about this node that its guard and its policy read. Only the module `node` changes them.
+/// Configuration and corosync state of this node. The guard and the policy read it, but only the `node` module changes it.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Local {
     pub(super) config: ClientConfig,
-    /// Votes in `config`.
+    /// Vote counts derived from `config`.
     pub(super) votes: ConfiguredVotes,
     pub(super) membership: Membership,
-    /// Random number of this process.
+    /// Random number that identifies this process.
     pub(super) run: u64,
     /// `None` if this node takes no part in the agreement.
     pub(super) agreed: Option<Agreed>,
     /// Whether the node still waits for the others after `join`.
     pub(super) is_joining: bool,
-    /// Whether the node reports that it reaches too few servers to use the vote. No poll depends on this.
+    /// Whether the node is telling its servers that it cannot reach a majority of them. This does not affect its polls.
     pub(super) lacks_servers: bool,
 }
 
-/// Part of the agreement that concerns every link.
+/// Summary of the agreement on arbiters, for use by the guard and the links.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Agreed {
     /// Longest heartbeat interval of all nodes.
     pub longest_heartbeat: Millis,
-    /// Whether the nodes have agreed on the servers that count.
+    /// Whether the nodes have agreed on a set of arbiters.
     pub on_servers: bool,
-    /// Whether all configured nodes take part in that agreement. A C node does not.
+    /// Whether all configured nodes take part in the agreement, which C nodes never do.
     pub with_all_nodes: bool,
-    /// Whether all configured nodes have announced that they wait for all.
+    /// Whether every configured node has announced that `wait_for_all` is in effect on it.
     pub all_wait_for_all: bool,
 }
 
 impl Local {
-    /// Creates the facts of a node without a membership.
+    /// Creates the state of a node that has not received a membership yet.
     pub fn new(config: ClientConfig, expected_votes: u32, run: u64) -> Self {
         let running = RunningVotes {
             expected_votes,
@@ -87,7 +87,7 @@ impl Local {
         self.agreed = agreed;
     }
 
-    /// Whether only the servers of an agreement count. Otherwise every server under a configured name does.
+    /// Whether the nodes have agreed on their arbiters. If not, the node accepts any server that answers under a configured name.
     pub(super) fn has_agreed_servers(&self) -> bool {
         self.agreed.is_some_and(|agreed| agreed.on_servers)
     }
@@ -99,7 +99,7 @@ impl Local {
             .count()
     }
 
-    /// Whether the vote can lose its need for a lease before the next quorum notification.
+    /// Whether the algorithm and the current quorum state would let the node keep its vote without a lease, given a proof.
     pub(super) fn may_keep_vote(&self) -> bool {
         self.algorithm_keeps_vote(self.membership.running.wait_for_all)
     }
@@ -109,10 +109,11 @@ impl Local {
         strategy.vote_when_disconnected(self.membership.quorate, wait_for_all) == Vote::NoChange
     }
 
-    /// Whether this node needs all other nodes to become quorate, even with the vote. That must hold for the running
-    /// votequorum, and for one that starts with the current corosync.conf.
+    /// Whether this node cannot regain quorum without all other nodes, even with the vote. This must be true both of the running votequorum
+    /// and of one that restarts with the current corosync.conf.
     ///
-    /// The node must also lose its old quorum while the server holds the vote back. With a dead daemon that takes `sync_timeout`.
+    /// `sync_timeout` is limited too, because a node with a dead daemon keeps its old quorum for that long, and must have lost it before
+    /// the server stops withholding the vote.
     pub(super) fn waits_for_all(&self) -> bool {
         let running = self.membership.running;
         running.wait_for_all == WaitForAll::Yes
@@ -124,8 +125,8 @@ impl Local {
 
     /// Whether this node must not cast the vote, because the absent nodes could be quorate without it.
     ///
-    /// No server can prevent their quorum. They may have restarted, and then expect fewer votes than this node. While this
-    /// node is joining, it does not know what they count.
+    /// No server can prevent such a quorum. The check allows for absent nodes that have restarted and expect fewer votes than this one. A
+    /// joining node withholds the vote too, because it does not know yet which arbiters the others use.
     pub(super) fn withholds_vote(&self) -> bool {
         self.is_joining || self.are_absent_quorate()
     }
@@ -148,12 +149,12 @@ impl Local {
         }
     }
 
-    /// Whether a vote against would end the quorum. Only then is it worth waiting for a server in a new ring.
+    /// Whether withdrawing the vote would make the node lose quorum. Only then is it worth waiting for a server in a new ring.
     pub(super) fn is_quorum_at_stake(&self) -> bool {
         self.membership.quorate == Quorate::Yes && self.needs_device()
     }
 
-    /// Whether the members are quorate without the vote, also after votequorum has raised the expected votes for their ring.
+    /// Whether the members are quorate without the vote, even after votequorum has raised the expected votes for their ring.
     pub(super) fn is_surely_quorate(&self) -> bool {
         let votes = self.votes.votes_of(self.membership.nodes.ids());
         !self.needs_device() && self.votes.is_quorate_without_device(votes)
@@ -164,16 +165,16 @@ impl Local {
         self.membership.needs_device(&self.votes)
     }
 
-    /// Whether applications on this node rely on a quorum that may depend on the vote.
+    /// Whether applications on this node believe in a quorum that may depend on the vote.
     ///
-    /// They hear of a loss only from the quorum notification. votequorum sends none without the token, or while a ring forms.
+    /// They only learn of its loss from a quorum notification, which votequorum cannot send while the token is lost or a ring is forming.
     pub(super) fn claims_quorum_by_vote(&self) -> bool {
         self.membership.quorate == Quorate::Yes && (self.membership.forming || self.needs_device())
     }
 
-    /// Whether all configured nodes are members, and have enough votes without the device.
+    /// Whether all configured nodes are in the ring, and have enough votes without the device.
     ///
-    /// Other rings wait for the servers even if they need no vote, until the lost nodes must have given up their old quorum.
+    /// An incomplete ring waits for the servers even if it does not need the vote, so that the absent nodes lose their old quorum first.
     pub(super) fn needs_no_decision(&self) -> bool {
         !self.needs_device() && self.absent_nodes() == 0
     }

@@ -1,4 +1,4 @@
-//! How the node handles the events of its corosync. [C: qdevice-votequorum.c, qdevice-cmap.c]
+//! Handles the events that the node receives from corosync. [C: qdevice-votequorum.c, qdevice-cmap.c]
 
 use super::Node;
 use crate::base::{NodeList, Quorate, RingId, Time};
@@ -41,7 +41,7 @@ impl Node {
                 local.membership.running.expected_votes = votes;
                 let turn = &mut self.shared.turn(now, output);
                 parts.servers.each(turn, ServerLink::lengthen_heartbeat);
-                // The device may have been removed from corosync.conf. The reload that follows shows it.
+                // Zero votes may mean that the device was removed from corosync.conf, which the following reload event handles.
                 if !matches!(checked, Err(StrategyFault::DeviceVotes { votes: 0, .. })) {
                     checked?;
                 }

@@ -1,4 +1,4 @@
-//! The node: passes each event to its guard and its parts, then lets the guard decide on the poll.
+//! The node's state machine, which passes each event to the guard and the other components and then lets the guard decide on the poll.
 
 mod corosync;
 mod routing;
@@ -28,7 +28,7 @@ use routing::{End, Parts};
 pub struct Node {
     shared: Shared,
     parts: Parts,
-    /// Vote of the last process. Used for the first membership.
+    /// State inherited from the previous process, which is needed when the first membership arrives.
     start: StartFacts,
     refuses_old_vote: bool,
 }
@@ -86,8 +86,8 @@ impl Node {
         })
     }
 
-    /// Lets the node agree with the others on the servers that count. `stored` comes from the last
-    /// [`Action::StoreAgreement`](super::Action::StoreAgreement), `number` is the current time in any unit.
+    /// Enables the agreement on arbiters. `stored` comes from the last [`Action::StoreAgreement`](super::Action::StoreAgreement), and
+    /// `number` is the current time in any unit.
     #[must_use]
     pub fn agreeing(mut self, stored: StoredAgreement, number: u64) -> Self {
         let mut agreeing = Agreeing::new(self.shared.local.config.node, number, stored);
@@ -102,10 +102,10 @@ impl Node {
         self
     }
 
-    /// Lets the node cast no vote until the nodes count the same arbiters. Use it while [`JOINING_FILE`](crate::client::JOINING_FILE)
-    /// exists, and after [`agreeing`](Self::agreeing): without that, the wait never ends.
+    /// Keeps the node from voting until all nodes use the same arbiters. Call this if [`JOINING_FILE`](crate::client::JOINING_FILE) exists,
+    /// and only after [`agreeing`](Self::agreeing), without which the wait never ends.
     ///
-    /// Without a stored agreement, the node inherits no vote, because the last process may have used other arbiters.
+    /// Without a stored agreement, the node inherits no vote, because the previous process may have used different arbiters.
     #[must_use]
     pub fn joining(mut self) -> Self {
         self.shared.local.is_joining = true;
@@ -116,8 +116,8 @@ impl Node {
         self
     }
 
-    /// Whether votequorum counts a vote of the last process that this node does not inherit. The driver must then register the
-    /// device anew before the first event, which ends that vote without a poll.
+    /// Whether votequorum still holds a vote from the previous process that this node must not inherit. If so, the daemon must register the
+    /// device again before the first event, which clears the vote without a poll.
     pub const fn refuses_old_vote(&self) -> bool {
         self.refuses_old_vote
     }
@@ -132,7 +132,7 @@ impl Node {
         self.parts.servers.iter().map(ServerLink::host)
     }
 
-    /// Returns everything that can be shown about this node.
+    /// Returns a read-only view of the node for status output.
     pub fn view(&self) -> View<'_> {
         self.parts.view(&self.shared.local, &self.shared.guard)
     }
@@ -165,7 +165,7 @@ impl Node {
         });
     }
 
-    /// Handles an event of the whole node. An [`Event::Link`] is one of the first server.
+    /// Handles an event that concerns the whole node. An [`Event::Link`] is applied to the first server.
     pub fn handle(&mut self, now: Time, event: Event, out: &mut Actions) {
         self.call(now, out, |node, output| {
             let parts = &mut node.parts;
@@ -201,7 +201,7 @@ impl Node {
         });
     }
 
-    /// Runs the steps of every call: expire leases, `route` the event, update the arbiters, poll.
+    /// Processes one event: expires leases, calls `route`, updates the arbiters and decides on the poll.
     fn call(
         &mut self,
         now: Time,
@@ -244,7 +244,7 @@ impl Node {
         let is_agreed = view
             .peers()
             .is_some_and(|peers| self.parts.joining.is_over(&peers));
-        // A process that has cast the vote had ended its wait.
+        // If the previous process was casting the vote, it had already finished waiting.
         let is_over = is_agreed || self.start.has_old_vote;
         self.shared.local.is_joining = !is_over;
         let turn = &mut self.shared.turn(now, output);
@@ -261,7 +261,7 @@ impl Node {
             .avoid_c_servers(&mut self.parts.servers, turn);
     }
 
-    /// Tells the servers if the node has begun or ceased to reach too few of them.
+    /// Notifies the servers when the node loses or regains contact with a majority of them.
     fn update_reach(&mut self, now: Time, output: &mut Output) {
         if !self.shared.local.config.has_several_servers {
             return;
@@ -285,7 +285,7 @@ impl Node {
 
     fn note_several_servers(&mut self) {
         let Shared { local, guard, .. } = &mut self.shared;
-        // Also if the name of the only server has led to another one.
+        // The last condition covers a single host name that now leads to a different server than the agreed one.
         local.config.has_several_servers = local.config.has_several_servers
             || self.parts.servers.len() > 1
             || !self.parts.quorum(guard).suffice(|_| true);

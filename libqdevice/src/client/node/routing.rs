@@ -1,4 +1,4 @@
-//! The parts of a node around its guard, and how an event of one of them reaches the others.
+//! The node's components other than the guard. Its methods route events between them.
 
 use crate::base::{Diagnostic, Vote, VoteReason};
 use crate::client::arbiters::{Agreeing, Joining, ReturnPlan, Servers, TakeOver};
@@ -20,7 +20,7 @@ use crate::client::reason::Reason;
 pub(super) struct Parts {
     pub(super) heuristics: Runs,
     pub(super) servers: Servers,
-    /// `None` if this node counts the servers in its corosync.conf and does not talk to the others.
+    /// `None` if the agreement is disabled, in which case the node uses the servers in its corosync.conf.
     pub(super) agreeing: Option<Agreeing>,
     pub(super) take_over: TakeOver,
     pub(super) joining: Joining,
@@ -31,11 +31,11 @@ pub(super) struct Parts {
     pub(super) observer: Diagnostic<Observer>,
 }
 
-/// How an event ends the work of the node.
+/// The ways in which an event can stop the node.
 pub(super) enum End {
-    /// The node ends all connections.
+    /// The node closes all connections.
     Disconnect(Reason),
-    /// The next daemon continues the vote, so this one does not poll again.
+    /// The next daemon takes over the vote, so this one must not poll again.
     VoteLeft,
 }
 
@@ -78,7 +78,7 @@ impl Parts {
         }
     }
 
-    /// Returns the servers that count.
+    /// Returns the active arbiters.
     pub(super) fn quorum(&self, guard: &Guard) -> Quorum {
         match &self.agreeing {
             Some(agreeing) => agreeing.quorum(&self.servers, guard),
@@ -86,7 +86,7 @@ impl Parts {
         }
     }
 
-    /// Handles an event of the connection to the server of this turn.
+    /// Handles an event on the connection to `turn.server`.
     pub(super) fn on_link(&mut self, event: Link, turn: &mut Turn<'_>) {
         let server = turn.server;
         if server >= self.servers.len() {
@@ -107,12 +107,12 @@ impl Parts {
         match news {
             News::Accepted => {
                 self.servers.on_init_reply(None, &mut turn.of(server));
-                // Before the first reports, on which the server would decide.
+                // This must happen before the first reports, which would trigger a decision by the server.
                 self.joining.avoid_c_servers(&mut self.servers, turn);
                 let has_kept_vote =
                     turn.is_backed_by(server) && turn.guard.grant(server).earlier_lease().is_some();
                 let outcome = match self.heuristics.last_outcome() {
-                    // Only the first report renews a kept vote, and its lease may end before another run does.
+                    // Reuse the last result, because a kept vote is only renewed by the first report and may expire during a new run.
                     Some(last) if has_kept_vote => Some(last),
                     Some(_) | None => self.heuristics.request(Purpose::Connect, turn),
                 };
@@ -182,8 +182,8 @@ impl Parts {
         Ok(())
     }
 
-    /// All links send their heartbeats together. votequorum can be polled only shortly after the replies of all servers that the
-    /// vote needs. With a short timeout, they would otherwise miss each other again and again.
+    /// Sends echo requests on all links at once. A poll needs recent replies from a majority of the servers, and with a short timeout,
+    /// staggered replies might never be recent enough at the same time.
     fn send_echoes(&mut self, turn: &mut Turn<'_>) {
         self.servers.each(turn, ServerLink::send_echo);
     }
@@ -233,7 +233,7 @@ impl Parts {
         voter::repeat_poll(turn);
     }
 
-    /// Follows the agreement of the nodes.
+    /// Advances the agreement and any takeover, and updates the links to match.
     pub(super) fn update_arbiters(&mut self, turn: &mut Turn<'_>) {
         self.servers.rest_other_names(turn);
         if self.servers.end().is_some() {
@@ -249,7 +249,7 @@ impl Parts {
         }
     }
 
-    /// Logs the grants that the event has left without a basis, asks the guard for the poll, and records the result.
+    /// Expires and logs the grants that are no longer valid, asks the guard for the poll, and records the result.
     pub(super) fn vote(&mut self, turn: &mut Turn<'_>) {
         self.servers.each(turn, ServerLink::expire);
         let quorum = self.quorum(turn.guard);

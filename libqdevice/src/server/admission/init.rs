@@ -1,4 +1,4 @@
-//! Checking INIT, and the reply to it.
+//! Validates INIT and builds the reply.
 
 use crate::base::{Algorithm, ClusterName, Millis};
 use crate::server::cluster::{Candidate, lists_option, lists_relay, server_id_for};
@@ -8,13 +8,13 @@ use crate::server::{PeerId, Refusal, ServerConfig};
 use crate::wire::{Init, InitReply, MsgType, OptType, algorithm_number, algorithm_of};
 use std::sync::Arc;
 
-/// Checks INIT, in the same order as the C program. Returns the name of the cluster, and the client as a candidate for it.
+/// Validates INIT in the same order as the C program. Returns the cluster's name and the details of the client that wants to join it.
 ///
 /// A valid heartbeat takes effect even if the client is then rejected.
 ///
 /// # Errors
 ///
-/// The last invalid value or, if all values are valid, the first missing option.
+/// Returns the last invalid value or, if all values are valid, the first missing option.
 pub(in crate::server) fn check_init<'a>(
     id: PeerId,
     request: &'a Init,
@@ -34,7 +34,7 @@ pub(in crate::server) fn check_init<'a>(
     let node = check.require(request.node, "node id set");
     let ring = check.require(request.ring, "ring id set");
     let heartbeat = match request.heartbeat {
-        // After another error a missing heartbeat counts as 0, which is too short.
+        // If there is already an error, a missing heartbeat is treated as 0 and rejected as too short.
         None if check.error.is_some() => Some(Millis(0)),
         heartbeat => check.require(heartbeat, "heartbeat interval set"),
     };

@@ -12,7 +12,7 @@ use crate::base::{ClusterName, Fingerprint, TlsSupport};
 use crate::wire::{Message, MsgType, PreInit, PreInitReply};
 use std::collections::BTreeSet;
 
-/// Facts about admission that outlast a connection.
+/// Admission state that is shared by all connections.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
 pub(super) struct Admission {
     revoked: BTreeSet<Fingerprint>,
@@ -22,7 +22,7 @@ pub(super) struct Admission {
 }
 
 impl Admission {
-    /// Returns whether the server accepts a connection besides the `connected` ones. Logs that it is full.
+    /// Returns whether the server can accept another connection when `connected` are already open. Logs a message if it is full.
     pub(super) fn check_connection(
         &self,
         address: &str,

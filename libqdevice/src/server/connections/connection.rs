@@ -33,7 +33,7 @@ enum Stage {
     New,
     /// The client has named its cluster in PREINIT.
     Named(ClusterName),
-    /// The cluster has the session of this node.
+    /// The client has been admitted to this cluster with this node id.
     Admitted(ClusterId, NodeId),
 }
 
@@ -152,7 +152,7 @@ impl Connection {
         self.contact
     }
 
-    /// Whether a node with a lease would have spoken by now. A C node is silent for longer.
+    /// Whether an echo request is overdue. This is only meaningful for a node with a lease, because C nodes send them less often.
     pub(in crate::server) fn has_missed_echo(&self, now: Time) -> bool {
         now > self.silent_after()
     }

@@ -36,9 +36,9 @@ impl DeadPeerDetection {
         (timeout <= MAX_TIMEOUT).then_some(timeout)
     }
 
-    /// Returns when a silent client is given up, and its timeout. `None` if it never is.
+    /// Returns the time at which a silent client is disconnected, together with its timeout. `None` if it never times out.
     ///
-    /// A node with a lease is given up even if dead peer detection is off: it has left the connection when its lease has ended.
+    /// A node with a lease times out even if dead peer detection is off, because it abandons the connection when its lease expires.
     pub(super) fn end_of(&self, connection: &Connection) -> Option<(Time, Millis)> {
         let contact = connection.contact();
         let timeout = match self.coefficient {
@@ -49,9 +49,9 @@ impl DeadPeerDetection {
         Some((contact.last_heard.after(timeout), timeout))
     }
 
-    /// Schedules the check whether a client is silent.
+    /// Schedules the next timeout check for a client.
     ///
-    /// A message does not change this time: the check then finds a later end of the timeout, and another one follows.
+    /// Incoming messages do not move this deadline. Instead, the check reschedules itself if the client has sent something since.
     pub(super) fn watch(&mut self, peer: PeerId, connection: &Connection) {
         if let Some((end, _)) = self.end_of(connection) {
             self.deadlines.set(peer, end);

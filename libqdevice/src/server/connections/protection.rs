@@ -46,13 +46,13 @@ pub(super) fn check_tls(
     }
 }
 
-/// Checks that a client does not use the certificate of a connected cluster whose name differs only in case.
+/// Rejects a client that uses the certificate of another connected cluster whose name differs only in case.
 ///
-/// Only clients that are not admitted yet need this check. A new cluster must not disconnect one that works.
+/// The check only applies before admission, so that a new cluster cannot disconnect a working one.
 ///
 /// # Errors
 ///
-/// The certificate has the exact name of another connected cluster, and not that of the client's cluster.
+/// The certificate exactly matches the name of another connected cluster, but not the name of the client's cluster.
 pub(super) fn check_spelling(
     config: &ServerConfig,
     tls: &Tls,

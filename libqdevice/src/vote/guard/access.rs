@@ -1,11 +1,11 @@
-//! The requests of policy, and the rule for an ACK.
+//! The interface through which the decision algorithms ask the guard to send votes.
 
 use super::cluster::{Awaits, Guard, Mode};
 use super::grant::Grant;
 use crate::base::{NodeId, RingId, Time, Vote};
 use crate::vote::View;
 
-/// The calls that policy may make during one event. No sequence of them breaks the invariant.
+/// Handle through which the policy requests votes during one event. No sequence of calls on it can break the guard's invariant.
 #[derive(Debug)]
 pub struct Access<'a> {
     guard: &'a mut Guard,
@@ -15,7 +15,7 @@ pub struct Access<'a> {
 }
 
 impl<'a> Access<'a> {
-    /// Proposes the ring that gets the vote next, or none. Cancels the last proposal.
+    /// Proposes the ring that should get the vote next, replacing any earlier proposal. `None` proposes no ring.
     ///
     /// Only nodes that have reported exactly this ring can get an ACK.
     pub fn propose(&mut self, winner: Option<Grant>) {
@@ -89,7 +89,7 @@ impl<'a> Access<'a> {
         self.guard.expire(self.now);
     }
 
-    /// Ends the wait of [`Guard::awaits_nodes`] if all configured nodes have reported a ring to this server.
+    /// Ends the [wait for all nodes](Guard::awaits_nodes) once every configured node has reported a ring to this server.
     pub fn note_arrivals(&mut self) {
         self.guard.note_arrivals(self.view);
     }
@@ -108,7 +108,7 @@ impl<'a> Access<'a> {
 }
 
 impl Guard {
-    /// Lets policy act on the reports in `view`. The votes to push are appended to `ballots`.
+    /// Returns the handle through which the policy acts on the reports in `view`. Votes to be sent are appended to `ballots`.
     pub const fn access<'a>(
         &'a mut self,
         now: Time,
@@ -123,9 +123,9 @@ impl Guard {
         }
     }
 
-    /// Approves the vote that policy wants in the reply to request `seq` of a node in `ring`.
+    /// Checks the vote that the policy wants to send in reply to request `seq` from a node in `ring`.
     ///
-    /// An ACK in a reply can only repeat a grant. Any other ACK becomes [`Vote::WaitForReply`].
+    /// A reply may repeat an existing grant but never create one, so any other ACK is replaced with [`Vote::WaitForReply`].
     pub fn reply(&self, to: NodeId, seq: u32, ring: RingId, wanted: Vote) -> Ballot {
         let may_ack = self.has_vote_in(to, ring) && !self.awaits_confirmation_of(to);
         let vote = if wanted != Vote::Ack || may_ack || self.mode == Mode::TestAlgorithm {
@@ -142,7 +142,7 @@ impl Guard {
     }
 }
 
-/// Vote for one node that the guard has approved. The server sends it at once.
+/// A vote that the guard has approved for one node. The server must send it immediately.
 #[must_use]
 #[derive(Debug, PartialEq, Eq)]
 pub struct Ballot {
@@ -157,7 +157,7 @@ impl Ballot {
         self.to
     }
 
-    /// Returns the sequence number of the message. A confirmation repeats it.
+    /// Returns the message's sequence number, which the node quotes in its confirmation.
     pub const fn seq(&self) -> u32 {
         self.seq
     }

@@ -1,4 +1,4 @@
-//! The grants of one cluster, and the facts that change them.
+//! Tracks the grants of one cluster as its nodes connect, confirm NACKs and disconnect.
 
 use super::expiry::{ClientKind, ConnectionEnd, Contact, VoteExpiry};
 use super::grant::{Grant, Holder};
@@ -6,7 +6,7 @@ use crate::base::{Millis, NodeId, Quorate, RingId, Time};
 use crate::vote::{Member, View};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Grants of one cluster. Its methods that change it record facts, so only the server calls them.
+/// The grants of one cluster. The mutating methods record what the nodes have done, so only the server may call them, never the policy.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Guard {
     pub(super) mode: Mode,
@@ -14,14 +14,14 @@ pub struct Guard {
     holders: BTreeMap<NodeId, Box<Holder>>,
     /// Connected nodes.
     pub(super) links: BTreeMap<NodeId, Box<Link>>,
-    /// Ring that policy has proposed last.
+    /// The ring that the policy proposed most recently.
     pub(super) winner: Option<Grant>,
-    /// `None` if `holders` is complete.
+    /// Present while nodes may hold grants from an earlier server process that are missing from `holders`.
     recovery: Option<Box<Recovery>>,
     last_server: LastServer,
 }
 
-/// Whether the invariant of the guard holds for a cluster.
+/// Selects whether the guard enforces its invariant for a cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Mode {
     Safe,
@@ -42,23 +42,23 @@ pub(super) struct Link {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) enum Awaits {
     Nothing,
-    /// The node has reported the ring of [`Guard::winner`], and has not got its ACK yet.
+    /// The node has reported the [proposed ring](Guard::winner), and has not been sent its ACK yet.
     Ack,
     /// The last vote for the node was a NACK. Its confirmation ends the node's grant.
     Confirmation,
 }
 
-/// Time in which nodes may have grants of an earlier server process.
+/// State of the recovery period, during which nodes may still hold grants from an earlier server process.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
 struct Recovery {
     until: Time,
-    /// Nodes that have no such grant: they have got an ACK, confirmed a NACK or said goodbye.
+    /// Nodes that cannot hold an old grant any more, because they have since received an ACK, confirmed a NACK or said goodbye.
     known: BTreeSet<NodeId>,
-    /// Ring in which a node has kept a vote of that process.
+    /// The ring for which a node has reported keeping a vote from the earlier process.
     kept: Option<Grant>,
 }
 
-/// Server that has arbitrated the cluster before, as its nodes report it.
+/// The server that the cluster used previously, according to its nodes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 enum LastServer {
     Unknown,
@@ -74,9 +74,9 @@ pub struct BlockingGrant {
     pub until: Time,
 }
 
-/// Facts about connections.
+/// Events on the nodes' connections.
 impl Guard {
-    /// Creates a guard that knows of no grant. The server gets its guards from a [`GuardStore`](super::GuardStore).
+    /// Creates a guard without any grants. The server obtains its guards from a [`GuardStore`](super::GuardStore) instead.
     pub(in crate::vote) const fn new(mode: Mode) -> Self {
         Self {
             mode,
@@ -108,12 +108,12 @@ impl Guard {
         self.links.insert(node, Box::new(link));
     }
 
-    /// Returns the place for what a connected node says about the duration of its vote.
+    /// Returns the data that determines when a connected node's grant expires, so that the caller can update it.
     pub fn expiry_mut(&mut self, node: NodeId) -> Option<&mut VoteExpiry> {
         Some(&mut self.links.get_mut(&node)?.expiry)
     }
 
-    /// Records a confirmation. Returns whether it belongs to the node's last NACK, and so ends its grant.
+    /// Records a confirmation, and ends the node's grant if it matches the last NACK. Returns whether it matched.
     pub fn on_confirmation(&mut self, node: NodeId, seq: u32) -> bool {
         match self.links.get_mut(&node) {
             Some(link) if link.awaits == Awaits::Confirmation && link.seq == seq => {
@@ -125,9 +125,9 @@ impl Guard {
         }
     }
 
-    /// Records the end of a connection, and sets the expiry of a grant that the node has renewed over it.
+    /// Records a disconnect, and sets an expiry time on the grant that the node was renewing over this connection.
     ///
-    /// `quorate` is the last report of the node. Returns whether the node has such a grant, and may still cast the vote.
+    /// `quorate` is the state that the node last reported. Returns whether the node had such a grant and may still be casting the vote.
     pub fn on_disconnect(
         &mut self,
         now: Time,
@@ -152,9 +152,10 @@ impl Guard {
         }
     }
 
-    /// Records that a reconnected node has kept its vote in the ring of `member`. Returns whether it has a grant for that.
+    /// Handles a reconnected node's report that it has kept the vote in the ring of `member`. Returns whether the guard accepts this.
     ///
-    /// If so, the grant no longer expires, and the proposal is cancelled.
+    /// The node must hold an unexpired grant for that ring, and no other ring may have the vote. The grant is then renewed over the new
+    /// connection, and any pending proposal is cancelled.
     pub fn on_kept_vote(&mut self, now: Time, node: NodeId, member: &Member) -> bool {
         if !member.membership.contains(node) {
             return false;
@@ -182,13 +183,14 @@ impl Guard {
         }
     }
 
-    /// Records that a node has had its last vote from this server.
+    /// Records that a node received its last vote from this server.
     pub(super) const fn on_same_server(&mut self) {
         self.last_server = LastServer::This;
     }
 
-    /// Records that a node has had its last vote from another server. Returns whether the wait of
-    /// [`awaits_nodes`](Self::awaits_nodes) begins, which only the first report of a cluster causes.
+    /// Records that a node received its last vote from another server.
+    ///
+    /// Returns whether this starts the [wait for all nodes](Self::awaits_nodes), which only a cluster's first report can do.
     pub(super) fn on_other_server(&mut self) -> bool {
         let begins = self.last_server == LastServer::Unknown && self.mode != Mode::TestAlgorithm;
         if begins {
@@ -197,7 +199,7 @@ impl Guard {
         begins
     }
 
-    /// Ends the wait of [`awaits_nodes`](Self::awaits_nodes) if all configured nodes have reported a ring to this server.
+    /// Ends the [wait for all nodes](Self::awaits_nodes) once every configured node has reported a ring to this server.
     pub(super) fn note_arrivals(&mut self, view: View<'_>) {
         let mut configured = view.members().flat_map(|(_, member)| member.config.ids());
         if self.awaits_nodes() && configured.all(|&node| view.has_membership(node)) {
@@ -212,7 +214,7 @@ impl Guard {
         self.winner = None;
     }
 
-    /// Stores a grant that a node renews over its connection. It replaces the node's earlier grant.
+    /// Stores a grant for a connected node, replacing its previous one. The grant has no expiry time until the node disconnects.
     pub(super) fn begin_grant(&mut self, node: NodeId, grant: Grant) {
         self.end_grant(node);
         let holder = Holder { grant, until: None };
@@ -231,9 +233,9 @@ impl Guard {
         self.holders.retain(|_, holder| !holder.has_expired(now));
     }
 
-    /// Shortens the grants of disconnected nodes to [`moved`](super::Until::moved) if another holder has left their ring.
+    /// Applies the shorter expiry, [`moved`](super::Until::moved), to disconnected nodes if another holder has left their ring.
     ///
-    /// That holder has stayed connected, so it has not rebooted: the ring has ended for all its members.
+    /// The other holder has stayed connected and so cannot have rebooted. Its newer ring proves that the old one has ended for all members.
     pub(super) fn note_ended_rings(&mut self, view: View<'_>) {
         for (node, member) in view.members() {
             let ended = match self.renewed_grant(node) {
@@ -250,9 +252,9 @@ impl Guard {
     }
 }
 
-/// Grants of an earlier server process.
+/// Recovery after a restart, when nodes may hold grants from an earlier server process.
 impl Guard {
-    /// Creates the guard of a cluster without connections. Every node may also have a grant of an earlier process.
+    /// Creates the guard for a cluster without connections, assuming that any node may hold an unknown grant in addition to `holders`.
     pub(super) fn recovering(holders: impl Iterator<Item = (NodeId, Holder)>) -> Self {
         Self {
             holders: holders.map(|(id, holder)| (id, holder.into())).collect(),
@@ -261,14 +263,14 @@ impl Guard {
         }
     }
 
-    /// Forgets which nodes have no grant of another server process.
+    /// Restarts the recovery, so that every node is again assumed to hold a grant from another server process.
     pub(super) fn restart_recovery(&mut self) {
         self.recovery = Some(Box::default());
     }
 
-    /// Prepares the guard for the first connection of its cluster.
+    /// Prepares the guard for its cluster's first connection.
     ///
-    /// No known grant lasts beyond `limit`. Grants of an earlier server process may last until `unknown_until`.
+    /// The expiry of known grants is capped at `limit`. Unknown grants from an earlier server process may last until `unknown_until`.
     pub(super) fn reopen(self, mode: Mode, limit: Time, unknown_until: Option<Time>) -> Self {
         let mut guard = Self::new(mode);
         if mode == Mode::TestAlgorithm {
@@ -288,7 +290,7 @@ impl Guard {
         guard
     }
 
-    /// Records that grants of an earlier server process may last until `end`. It is too late for that if a node renews a grant.
+    /// Extends the recovery period to `end`. Does nothing if a connected node already holds a grant, because it is then too late to wait.
     pub(super) fn prolong_recovery(&mut self, end: Time) {
         let is_renewed = self.holders().any(|(_, holder)| holder.until.is_none());
         if is_renewed || self.mode == Mode::TestAlgorithm {
@@ -303,11 +305,12 @@ impl Guard {
         }
     }
 
-    /// Assumes a grant for an unknown ring for exactly those configured nodes that may have one beside `winner`.
+    /// Adds a placeholder grant for each configured node that may hold an unknown grant in conflict with `winner`.
     ///
-    /// The earlier process has kept the invariant too. So beside a kept vote, it can have given the vote only to a ring that a
-    /// member of the kept one has formed. The kept ring then has no token, and its own grants do no harm. No report rules out
-    /// such a ring, because that member may not have heard of it yet.
+    /// No placeholders are needed if `winner` is the ring that has kept its vote. The earlier process obeyed the invariant too, so it can
+    /// only have moved the vote to a ring formed by a member that left the kept ring. In that case, the kept ring has lost its token and
+    /// renewing its grants is harmless. Any other winner must wait: no report can rule out such a newer ring, because the member's daemon
+    /// may not have been notified of it yet.
     pub(super) fn assume_unknown_grants(&mut self, view: View<'_>, winner: Option<&Grant>) {
         let Some(recovery) = &self.recovery else {
             return;
@@ -322,7 +325,7 @@ impl Guard {
         recovery.assume(&suspects, &Grant::default(), &mut self.holders);
     }
 
-    /// Learns from the vote that `node` has `kept` which ring has got the vote of the earlier server process.
+    /// Concludes from the first report of a kept vote that the earlier server process had granted the vote to the ring `kept`.
     fn learn_kept_ring(&mut self, node: NodeId, kept: &Grant) {
         match &mut self.recovery {
             Some(recovery) if recovery.kept.is_none() && !recovery.known.contains(&node) => {
@@ -336,7 +339,7 @@ impl Guard {
 }
 
 impl Recovery {
-    /// Adds `grant` for those `nodes` that may have it from the earlier process. A grant in `holders` stays: it may last longer.
+    /// Assumes `grant` for each of `nodes` that may hold it from the earlier process. Existing entries are kept, as they may last longer.
     fn assume(
         &self,
         nodes: &BTreeSet<NodeId>,
@@ -354,7 +357,7 @@ impl Recovery {
     }
 }
 
-/// Questions.
+/// Queries.
 impl Guard {
     /// Returns the nodes that may cast the vote, ordered by id. It may include expired grants until the next proposal.
     pub fn holders(&self) -> impl Iterator<Item = (NodeId, &Holder)> {
@@ -365,24 +368,24 @@ impl Guard {
         self.holders.get(&node).map(Box::as_ref)
     }
 
-    /// Returns the grant that a node renews over its connection.
+    /// Returns a node's grant if the node is renewing it over its current connection.
     pub fn renewed_grant(&self, node: NodeId) -> Option<&Grant> {
         let holder = self.holder(node)?;
         holder.until.is_none().then_some(&holder.grant)
     }
 
-    /// Whether a node renews a grant for this ring.
+    /// Whether a node is connected and is renewing a grant for this ring.
     pub fn has_vote_in(&self, node: NodeId, ring: RingId) -> bool {
         self.renewed_grant(node)
             .is_some_and(|grant| grant.ring == ring)
     }
 
-    /// Returns the ring that policy has proposed, also after its ACKs.
+    /// Returns the ring that the policy has proposed, even if its ACKs have already been sent.
     pub const fn winner(&self) -> Option<&Grant> {
         self.winner.as_ref()
     }
 
-    /// Returns the holders whose grants the next ACKs do not replace.
+    /// Returns the holders whose grants will not be replaced by an ACK for the proposed ring.
     pub(super) fn rivals(&self) -> impl Iterator<Item = (NodeId, &Holder)> {
         self.holders().filter(|(node, _)| !self.awaits_ack(*node))
     }
@@ -401,13 +404,13 @@ impl Guard {
             .max_by_key(|blocking| blocking.until)
     }
 
-    /// Whether a node is in the proposed ring, and has not got its ACK yet.
+    /// Whether a node is in the proposed ring and is still waiting for its ACK.
     pub fn awaits_ack(&self, node: NodeId) -> bool {
         let link = self.links.get(&node);
         link.is_some_and(|link| link.awaits == Awaits::Ack)
     }
 
-    /// Whether a node has got a NACK since the last proposal, and has not confirmed it yet.
+    /// Whether a node has been sent a NACK since the last proposal, and has not confirmed it yet.
     pub fn awaits_confirmation_of(&self, node: NodeId) -> bool {
         let link = self.links.get(&node);
         link.is_some_and(|link| link.awaits == Awaits::Confirmation)
@@ -418,7 +421,7 @@ impl Guard {
         self.links.get(&node).is_some_and(|link| link.seq != 0)
     }
 
-    /// Whether no ring can be proposed, because an absent node may still get the vote from another server.
+    /// Whether the guard is rejecting all proposals because an absent node may still get the vote from the cluster's previous server.
     pub fn awaits_nodes(&self) -> bool {
         self.last_server == LastServer::Other
     }

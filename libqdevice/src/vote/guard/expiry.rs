@@ -1,9 +1,9 @@
-//! How long a disconnected client may still cast its vote.
+//! Calculates how long a disconnected client may still be casting the vote.
 
 use super::grant::Until;
 use crate::base::{Change, Millis, Quorate, Time, vote_times};
 
-/// Statements of a connected client that determine when its grant expires.
+/// Information from a connected client that determines when its grant will expire after a disconnect.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct VoteExpiry {
     kind: ClientKind,
@@ -12,18 +12,19 @@ pub struct VoteExpiry {
     /// Whether the client keeps its vote without a server, as long as its partition is quorate.
     keeps_vote: bool,
     farewell: Option<Farewell>,
-    /// Expiry of a vote that was cast under a longer heartbeat. votequorum keeps it for the timeout of that time.
+    /// Earliest allowed expiry. It covers a vote cast under an earlier, longer lease, which votequorum may still be counting.
     earlier: Option<Time>,
-    /// Time that the client's corosync needs for a new ring. `None` for C nodes, and for releases that announce no end.
+    /// Time that the client's corosync needs to start a new ring. `None` for C nodes and older releases, which do not announce their exit.
     ring_time: Option<Millis>,
-    /// Whether the client's ring has other nodes. A single node lacks the token only during a merge, which is a listed limit.
+    /// Whether the client's ring has other members and can therefore lose its token. A single node only lacks the token during a merge,
+    /// which docs/design/split-brain.md lists under `late-notification`.
     shares_token: bool,
 }
 
-/// Statement of a client about the end of its connection. The later variant overrides the earlier one.
+/// A client's notice that it is about to disconnect. If it sends both, `Goodbye` overrides `Ending`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum Farewell {
-    /// The process is about to end, and leaves its vote to votequorum.
+    /// The process is exiting without withdrawing its vote, so votequorum keeps the vote until it times out.
     Ending,
     /// The client has withdrawn its vote, and ignores further ACKs.
     Goodbye,
@@ -32,11 +33,11 @@ pub enum Farewell {
 /// Behaviour of a client that has the vote and loses the server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum ClientKind {
-    /// It withdraws the vote when its lease ends.
+    /// The client withdraws the vote when its lease expires.
     Leased,
-    /// It withdraws the vote when it notices the loss.
+    /// The client withdraws the vote when it notices that the connection is lost.
     C,
-    /// It keeps the vote until its ring changes. [C: qdevice-net-algo-2nodelms.c]
+    /// The client keeps the vote until its ring changes. [C: qdevice-net-algo-2nodelms.c]
     CWithTwoNodeLms,
 }
 
@@ -49,16 +50,16 @@ pub enum ConnectionEnd {
     Broken,
 }
 
-/// When a client was last heard, and how often it promises to speak.
+/// A client's heartbeat interval and the time of its last message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Contact {
-    /// The client sends at least one message in this time.
+    /// Longest interval between two messages from the client.
     pub heartbeat: Millis,
     pub last_heard: Time,
 }
 
 impl Contact {
-    /// Returns the time that is `length` of the heartbeat after the last message.
+    /// Returns the time of the last message plus `length(heartbeat)`.
     fn after(self, length: fn(Millis) -> Millis) -> Time {
         self.last_heard.after(length(self.heartbeat))
     }
@@ -86,7 +87,7 @@ impl VoteExpiry {
         self.keeps_vote = keeps_vote;
     }
 
-    /// Records the number of nodes in the client's ring, and its time for a new one.
+    /// Records the size of the client's ring, and how long its corosync needs to start a new one.
     pub fn on_ring(&mut self, size: usize, ring_time: Option<Millis>) {
         self.shares_token = size > 1;
         self.ring_time = ring_time.or(self.ring_time);
@@ -96,7 +97,7 @@ impl VoteExpiry {
         self.ring_time
     }
 
-    /// Returns how long the client may stay quorate after its vote has ended, because its corosync has lost the token.
+    /// Returns how long the client may stay quorate after its vote has ended, if its corosync has lost the token.
     fn without_token(self) -> Millis {
         match self.ring_time {
             Some(ring_time) if self.shares_token => vote_times::without_token(ring_time),
@@ -108,7 +109,7 @@ impl VoteExpiry {
         self.farewell = self.farewell.max(Some(farewell));
     }
 
-    /// Records a new heartbeat. A shorter one does not shorten the lease that the node has had until now.
+    /// Records a change of the heartbeat. The lease that the node already holds keeps its original length.
     pub fn on_heartbeat_change(&mut self, now: Time, heartbeat: Change<Millis>) {
         self.keep_until(now.after(vote_times::silent(heartbeat.old)));
     }
@@ -118,9 +119,9 @@ impl VoteExpiry {
         self.earlier = self.earlier.max(Some(end));
     }
 
-    /// Returns the expiry for a client that disconnects at `now`, and has last reported `quorate`.
+    /// Returns when the grant expires if the client disconnects at `now`. `quorate` is the state that it last reported.
     ///
-    /// `None` if its vote has ended.
+    /// Returns `None` if the grant ends immediately.
     pub(super) fn after_disconnect(
         self,
         now: Time,
@@ -129,7 +130,7 @@ impl VoteExpiry {
         quorate: Option<Quorate>,
     ) -> Option<Until> {
         if self.farewell == Some(Farewell::Goodbye) {
-            // The client does not wait until votequorum has counted its withdrawal.
+            // A client says goodbye without waiting for the quorum notification, so it may still be quorate if it has lost the token.
             if quorate != Some(Quorate::Yes) || self.without_token() == Millis(0) {
                 return None;
             }
@@ -147,9 +148,9 @@ impl VoteExpiry {
         })
     }
 
-    /// Returns the expiry for a connected client if the server stops at `now`. The client may read a last reply after that.
+    /// Returns when a connected client's grant expires if the server stops at `now`, allowing for a last reply that is still in transit.
     ///
-    /// `None` if the client has withdrawn its vote.
+    /// Returns `None` if the client has withdrawn its vote.
     pub(super) fn after_stop(self, now: Time, contact: Contact) -> Option<Until> {
         if self.farewell == Some(Farewell::Goodbye) {
             return None;
@@ -169,33 +170,34 @@ impl VoteExpiry {
         })
     }
 
-    /// Returns when the vote of a client that disconnects at `now` has expired.
+    /// Returns the time by which a client that disconnects at `now` is certain to have lost the vote.
     fn until(self, now: Time, end: ConnectionEnd, contact: Contact) -> Until {
         let leased = contact.after(vote_times::silent);
         let killed = now.after(vote_times::killed(self.first_heartbeat));
-        // A firewall may close a connection, too. So a client that would announce its end is not believed without it.
+        // A firewall can close a connection too. If a client normally announces its exit and has not done so, assume
+        // that it is still running.
         let end = match self.farewell {
             Some(_) => ConnectionEnd::Closed,
             None if self.ring_time.is_some() => ConnectionEnd::Broken,
             None => end,
         };
         let mut until = match (end, self.is_leased()) {
-            // The process has ended. If its corosync has left the ring, the other members must not wait.
+            // The process has exited and cannot vote in a new ring, so members that have left its ring need not wait.
             (ConnectionEnd::Closed, true) => Until {
                 moved: now,
                 apart: killed.max(leased).after(self.without_token()),
             },
-            // The node is dead, or someone has stopped the client, which sends no goodbye.
+            // A C client sends no goodbye, so assume that it has been stopped or that its node is dead.
             (ConnectionEnd::Closed, false) => Until {
                 moved: now,
                 apart: killed,
             },
-            // After a timeout, the lease has just ended: dead peer detection waits as long.
+            // If dead peer detection closed the connection, `leased` has just passed, because both use the same timeout by default.
             (ConnectionEnd::Broken, true) => Until {
                 moved: leased,
                 apart: leased.after(self.without_token()),
             },
-            // votequorum ignores a vote from before the last membership, even if the daemon was killed.
+            // `moved` need not allow for a killed daemon, because votequorum does not carry a vote over into a new ring.
             (ConnectionEnd::Broken, false) => Until {
                 moved: contact.after(vote_times::running_c),
                 apart: contact.after(vote_times::silent_c),

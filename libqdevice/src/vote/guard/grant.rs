@@ -21,20 +21,20 @@ impl Grant {
         }
     }
 
-    /// Whether the grant is only assumed: an earlier server process may have given it, for any ring.
+    /// Whether this is a placeholder for a grant that an earlier server process may have given for an unknown ring.
     pub fn is_unknown(&self) -> bool {
         self.nodes.is_empty()
     }
 }
 
-/// Expiry of the grant of a disconnected node. Which time applies depends on the ring that waits for the vote.
+/// Expiry times of a disconnected node's grant. Which of them applies depends on the ring that is waiting for the vote.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Until {
-    /// Expiry if a member of the waiting ring was in the ring of the grant.
+    /// Expiry if the waiting ring contains a former member of the grant's ring.
     ///
-    /// That member has left the ring, so the disconnected node must form a new ring too. Its vote is not valid there.
+    /// Because that member has left, the disconnected node has to form a new ring too, in which its grant is not valid.
     pub moved: Time,
-    /// Expiry if the disconnected node may still be in the ring of the grant. It is never before `moved`.
+    /// Expiry if the grant's ring may still be intact. It is never earlier than `moved`.
     pub apart: Time,
 }
 
@@ -73,7 +73,7 @@ impl Holder {
         }
     }
 
-    /// Whether the grant blocks no ring any more.
+    /// Whether both expiry times have passed, so that the grant can be discarded.
     pub fn has_expired(&self, now: Time) -> bool {
         self.until.is_some_and(|until| until.apart <= now)
     }

@@ -1,35 +1,36 @@
-//! The server's guard: the only code that can produce an ACK.
+//! The server's guard, which is the only code that can produce an ACK.
 //!
-//! **Invariant: of the rings that can have a token, one has the vote. Another gets it only after every earlier grant has ended.**
+//! **Invariant: at most one intact ring has the vote, and another ring gets it only after every earlier grant has ended.** A ring is intact
+//! until one of its members leaves, after which its token can no longer circulate.
 //!
-//! A *grant* permits one node to cast the vote in one ring. It begins with an ACK. It has ended when
+//! A *grant* permits one node to cast the vote in one ring. It begins with an ACK and ends when:
 //!
-//! - the node has confirmed a NACK that was sent after the ACK, or has said goodbye,
-//! - the node is a member of the ring that gets the vote, and so has left its earlier ring, or
-//! - the node is disconnected and its grant has expired.
+//! - the node confirms a NACK that was sent after the ACK, or says goodbye,
+//! - the node has left its old ring for the one that is getting the vote, or
+//! - the node is disconnected and the grant expires.
 //!
-//! A process that does not know the grants of its predecessor assumes one for every configured node.
+//! A restarted server that does not know its predecessor's grants assumes that every configured node holds one.
 //!
 //! | File | Subject |
 //! |---|---|
-//! | `access` | what policy may ask for. The rule for an ACK is [`Access::ack`] |
-//! | `cluster` | [`Guard`] stores the grants of one cluster |
+//! | `access` | the policy's requests, including the rule for an ACK in [`Access::ack`] |
+//! | `cluster` | [`Guard`], which stores the grants of one cluster |
 //! | `grant` | which grant blocks which ring |
-//! | `expiry` | when the grant of a disconnected node expires |
-//! | `store` | [`GuardStore`] keeps grants while a cluster has no connection, and across a restart |
+//! | `expiry` | when a disconnected node's grant expires |
+//! | `store` | [`GuardStore`], which keeps grants while a cluster is disconnected and across a restart |
 //!
-//! The server tells a [`Guard`] what the nodes have sent. Policy, which is the rest of [`vote`](crate::vote), gets only an
-//! [`Access`]. With it, policy may propose any ring and ask for any vote at any time. A message needs a [`Ballot`] for its vote, and
-//! only this module can create one.
+//! The server reports the nodes' messages to a [`Guard`]. The rest of [`vote`](crate::vote) is *policy* and only gets an [`Access`],
+//! through which it may propose any ring and request any vote at any time. It cannot bypass the guard, because sending a vote requires a
+//! [`Ballot`], which only this module can create.
 //!
-//! The invariant has two exits: [`Mode::CHandover`] and [`Mode::TestAlgorithm`]. Otherwise it assumes:
+//! The invariant does not apply in [`Mode::CHandover`] and [`Mode::TestAlgorithm`]. Otherwise it depends on these assumptions:
 //!
-//! - A node reports its configured nodes first, and then its rings in order. Ring numbers grow.
-//! - A node casts the vote only in the ring of its ACK. It confirms a NACK only after it has withdrawn the vote.
-//! - A node renews its lease only on a connection on which it has got an ACK, and reports a kept vote only while that lease lasts,
-//!   or while no other partition can become quorate.
-//! - A ring that a member has left cannot begin to use the vote, because it has no token.
-//! - A saved state is loaded only by the next start.
+//! - A node reports its configured nodes first and then its rings in order, with increasing ring numbers.
+//! - A node casts the vote only in the ring named in its ACK, and confirms a NACK only after withdrawing the vote.
+//! - A node renews a grant only over the connection on which it received the ACK. It reports a kept vote only while that lease is valid, or
+//!   while no other partition can become quorate.
+//! - A ring that has lost a member cannot start using the vote, because it has no token.
+//! - Saved state is loaded only once, by the next server process.
 
 mod access;
 mod cluster;

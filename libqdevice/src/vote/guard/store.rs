@@ -1,4 +1,4 @@
-//! Grants of clusters without a connection, and grants across a restart of the server.
+//! Keeps a cluster's grants while none of its nodes is connected, and across a restart of the server.
 
 use super::cluster::{Guard, Mode};
 use super::expiry::Contact;
@@ -6,18 +6,18 @@ use super::grant::{Grant, Holder, Until};
 use crate::base::{Algorithm, ClusterName, Handover, Millis, NodeId, Time, vote_times};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Source of every [`Guard`]. The server opens one for the first node of a cluster, and returns it after the last one.
+/// Store of idle [`Guard`]s. The server takes a cluster's guard out when its first node connects, and returns it when the last one leaves.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct GuardStore {
     handover: Handover,
     /// Longest heartbeat that the server accepts.
     longest_heartbeat: Millis,
     closed: BTreeMap<ClusterName, Closed>,
-    /// The names in `closed`, by [`Closed::end`].
+    /// Index of `closed`, ordered by [`Closed::end`].
     by_end: BTreeSet<(Time, ClusterName)>,
-    /// Time up to which nodes may have got ACKs that this server does not know. `None` if it knows all.
+    /// Latest time at which a node may have received an ACK that this server has no record of. `None` if its records are complete.
     unknown_votes: Option<Time>,
-    /// Clusters whose earlier server no longer runs, with the time at which an administrator has said so.
+    /// Clusters for which an administrator has confirmed that the previous server is off, with the time of that command.
     taken_over: BTreeMap<ClusterName, Time>,
 }
 
@@ -25,19 +25,19 @@ pub struct GuardStore {
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 struct Closed {
     guard: Guard,
-    /// Nodes that policy has chosen last. They are only stored here.
+    /// The partition that the policy chose last. The guard stores it for the policy, but does not use it.
     active: BTreeSet<NodeId>,
     /// Expiry of the last grant.
     end: Time,
 }
 
-/// Maximum number of clusters without a connection. Anybody can invent cluster names.
+/// Maximum number of disconnected clusters to remember. A limit is needed because any client can make up cluster names.
 pub(super) const MAX_CLOSED: usize = 10_000;
 
 /// Maximum age of saved state, in milliseconds. Another server may have given votes during a longer stop.
 const MAX_AGE: u64 = 60_000;
 
-/// Statements of the first node that connects, about its cluster.
+/// Cluster settings, as reported by the first node that connects.
 #[derive(Debug, Clone, Copy)]
 pub struct FirstNode {
     pub algorithm: Algorithm,
@@ -51,9 +51,9 @@ pub struct FirstNode {
 pub struct Saved {
     /// Time of the stop.
     pub at: Time,
-    /// Identity of the server. `None` if the file of an earlier release does not name it.
+    /// Identity of the server. `None` in files from older releases, which did not record it.
     pub identity: Option<u64>,
-    /// Milliseconds from the last ACK that the server may not know to the stop. `None` if it knows all.
+    /// Age in milliseconds, at the time of the stop, of the last ACK that may be unrecorded. `None` if the records are complete.
     pub unknown_votes_age: Option<u64>,
     pub clusters: Vec<SavedCluster>,
 }
@@ -61,12 +61,12 @@ pub struct Saved {
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct SavedCluster {
     pub name: ClusterName,
-    /// Nodes that policy has chosen last.
+    /// The partition that the policy chose last.
     pub active: BTreeSet<NodeId>,
     pub grants: Vec<SavedGrant>,
 }
 
-/// Grant with the time that is left until its expiries, see [`Until`]. That time does not decrease while the server is stopped.
+/// A grant with the time remaining until each [expiry](Until). The remaining time does not decrease while the server is stopped.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct SavedGrant {
     pub node: NodeId,
@@ -76,7 +76,7 @@ pub struct SavedGrant {
 }
 
 impl GuardStore {
-    /// Creates the store of a server that has no predecessor. Otherwise call [`restore`](Self::restore) next.
+    /// Creates an empty store. If another server process may have run before, the caller must call [`restore`](Self::restore) next.
     pub const fn new(handover: Handover, longest_heartbeat: Millis) -> Self {
         Self {
             handover,
@@ -88,7 +88,7 @@ impl GuardStore {
         }
     }
 
-    /// Returns the guard of a cluster whose first node connects, and the nodes that policy has chosen last.
+    /// Returns a cluster's guard when its first node connects, together with the partition that the policy chose last.
     pub fn open(
         &mut self,
         now: Time,
@@ -120,9 +120,10 @@ impl GuardStore {
         (guard, active)
     }
 
-    /// Returns the time by which every client that may use `algorithm` has given up a vote that it has now.
+    /// Returns an upper bound for the expiry of any current grant in a cluster that uses `algorithm`.
     ///
-    /// Only C clients with 2nodelms have no limit. Anybody can claim to be one, and leave a grant to a cluster of that name.
+    /// Only the grants of C clients with 2nodelms never expire. Without the bound, anyone could pose as such a client and leave behind a
+    /// grant that blocks a real cluster of the same name.
     fn latest_expiry(&self, now: Time, algorithm: Algorithm) -> Time {
         if algorithm == Algorithm::TwoNodeLms {
             return Time::from_millis(u64::MAX);
@@ -178,9 +179,9 @@ impl GuardStore {
         }
     }
 
-    /// Loads the state of the last stop, if it is recent and has the `identity` of this server.
+    /// Loads the state that was saved at the last stop, provided that it is recent and matches this server's `identity`.
     ///
-    /// Otherwise any node may have got an ACK until now.
+    /// Otherwise the store assumes that any node may have received an ACK just before `now`.
     pub fn restore(&mut self, now: Time, identity: u64, saved: Option<Saved>) {
         let saved = saved.filter(|saved| {
             now.since(saved.at) <= MAX_AGE && saved.identity.is_none_or(|saver| saver == identity)
@@ -208,14 +209,14 @@ impl GuardStore {
         }
     }
 
-    /// Records that another process may have sent ACKs in the name of this server until `at`.
+    /// Records that another process may have sent ACKs on behalf of this server up to the time `at`.
     pub fn expect_unknown_votes(&mut self, at: Time) {
         if self.handover == Handover::Safe {
             self.unknown_votes = Some(at);
         }
     }
 
-    /// Records the longest heartbeat in the cluster of `guard`. An unknown grant of that node lasts longer than the first node's.
+    /// Extends a cluster's recovery period to cover its longest heartbeat, which may exceed that of the first node to connect.
     pub fn on_longest_heartbeat(&self, now: Time, guard: &mut Guard, heartbeat: Millis) {
         let longest_vote = vote_times::running_c(heartbeat.min(self.longest_heartbeat));
         match self.unknown_votes.map(|at| at.after(longest_vote)) {
@@ -224,18 +225,19 @@ impl GuardStore {
         }
     }
 
-    /// Records an administrator's word that the earlier server of a cluster no longer runs.
+    /// Records that an administrator has confirmed that a cluster's previous server is no longer running.
     pub fn on_take_over(&mut self, now: Time, name: ClusterName) {
         self.taken_over.insert(name, now);
     }
 
-    /// Records that a node has had its last vote from this server. That completes a take-over.
+    /// Records that a node received its last vote from this server, which completes any takeover.
     pub fn on_same_server(&mut self, name: &ClusterName, guard: &mut Guard) {
         self.taken_over.remove(name);
         guard.on_same_server();
     }
 
-    /// Records that a node has had its last vote from another server. Returns whether [`Guard::awaits_nodes`] begins.
+    /// Records that a node received its last vote from another server. Returns whether this starts the
+    /// [wait for all nodes](Guard::awaits_nodes).
     pub fn on_other_server(&self, name: &ClusterName, guard: &mut Guard) -> bool {
         if self.taken_over.contains_key(name) {
             guard.on_same_server();
@@ -245,7 +247,7 @@ impl GuardStore {
 }
 
 impl SavedCluster {
-    /// Returns the grants of a cluster if all its connections end at `now`. `None` if all of them have expired.
+    /// Returns a cluster's grants as they would be if all its nodes disconnected at `now`, or `None` if all of them have expired.
     pub fn of(
         now: Time,
         name: &ClusterName,

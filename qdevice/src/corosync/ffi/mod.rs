@@ -62,12 +62,12 @@ macro_rules! library {
                         library.get::<unsafe extern "C" fn($($arg),*) -> std::ffi::c_int>($symbol)
                     }.map_err(fault)?,
                 )+ $(
-                    // SAFETY: the same. Older libraries lack the symbol.
+                    // SAFETY: as above. The symbol is optional because older libraries lack it.
                     $newer: unsafe {
                         library.get::<unsafe extern "C" fn($($newer_arg),*) -> std::ffi::c_int>($newer_symbol)
                     }.ok().map(|function| *function),
                 )* };
-                // Closing it would leave dangling function pointers.
+                // Unloading the library would leave dangling function pointers.
                 std::mem::forget(library);
                 Ok(functions)
             }

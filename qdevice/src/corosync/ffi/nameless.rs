@@ -100,7 +100,7 @@ impl Functions {
                 disconnect: *library.get(b"qb_ipcc_disconnect\0")?,
             }
         };
-        // Closing it would leave dangling function pointers.
+        // Unloading the library would leave dangling function pointers.
         std::mem::forget(library);
         Ok(functions)
     }

@@ -66,9 +66,9 @@ impl CmapClient {
         Ok(())
     }
 
-    /// Reports a change that has come before [`Self::follow`]. The next dispatch notices a lost connection.
+    /// Reports any change made before [`Self::follow`] was called. Errors are ignored, because the next dispatch detects a lost connection.
     pub(super) fn report_change_since(&mut self, known: &CmapSnapshot) {
-        // The check for consistency takes the notifications of other changes too.
+        // The consistency check consumes pending notifications, so compare the whole snapshot.
         if let Ok(Some(snapshot)) = self.consistent_snapshot() {
             if snapshot != *known {
                 self.report(Event::Config(snapshot));
@@ -133,13 +133,12 @@ impl CmapClient {
                 return Ok(None);
             }
             let snapshot = self.snapshot()?;
-            // corosync applies a reload between two requests. Without a change in the meantime, the snapshot
-            // is consistent.
+            // corosync applies a reload between two requests, so the snapshot is consistent if no change was reported while it was read.
             if !self.has_config_changed()? {
                 return Ok(Some(snapshot));
             }
         }
-        // The configuration changes all the time. The next change reports all of it again.
+        // The configuration keeps changing, so accept this snapshot. The next change will trigger a complete new one.
         self.snapshot().map(Some)
     }
 

@@ -1,8 +1,8 @@
-//! The thread for cmap, which the start of the daemon replaces if corosync does not answer it.
+//! The cmap thread, which is replaced during startup if corosync does not answer it.
 //!
-//! When a membership begins to form, corosync stops serving the connections to cmap that it has. It serves later ones. If an
-//! earlier daemon has left the device registered, corosync waits for our vote meanwhile. Both would then
-//! wait for `sync_timeout`. [C: `cs_ipcs_check_for_flow_control` in `exec/ipc_glue.c`]
+//! When a ring starts to form, corosync stops reading from existing cmap connections but still answers new ones. If an earlier daemon left
+//! the device registered, corosync is also waiting for our poll, so without a new connection the two would block each other until
+//! `sync_timeout`. [C: `cs_ipcs_check_for_flow_control` in `exec/ipc_glue.c`]
 
 use super::cmap::CmapClient;
 use super::thread::ConnectionThread;
@@ -21,9 +21,9 @@ use tokio::time::timeout;
 #[derive(Debug)]
 pub(super) struct CmapThread {
     thread: ConnectionThread<CmapClient>,
-    /// Silences the client of the thread, which may still get an old answer after it was replaced.
+    /// Set when the thread is replaced, so that it does not report a late reply.
     is_replaced: Arc<AtomicBool>,
-    /// For the next client. `None` once the client follows the configuration, because a new one would not.
+    /// Event channel for a replacement thread. `None` once changes are being tracked, because a replacement would not track them.
     events: Option<UnboundedSender<Event>>,
     /// The configuration that the daemon has read last.
     known: Option<CmapSnapshot>,
@@ -57,7 +57,7 @@ impl CmapThread {
         addresses.map(|(node, _)| node).collect()
     }
 
-    /// Starts to report changes of the configuration, also those since the last snapshot.
+    /// Starts to report configuration changes, including any made since the last snapshot.
     pub(super) async fn follow(&mut self) -> Result<(), FollowFault> {
         let followed = self.ask(CmapClient::follow).await;
         self.events = None;
@@ -96,7 +96,7 @@ impl CmapThread {
         reply.get().await
     }
 
-    /// Returns a new thread that is connected. `None` if this one has to do.
+    /// Starts and connects a replacement thread. Returns `None` if that is not possible.
     async fn successor(&self) -> Option<Self> {
         let mut next = Self::start(self.events.clone()?).ok()?;
         timeout(PATIENCE, next.connect()).await.ok()?.ok()?;
@@ -105,8 +105,8 @@ impl CmapThread {
     }
 }
 
-/// Time after which a connection counts as stopped. corosync usually answers within milliseconds.
+/// Time after which a connection is considered blocked. corosync usually answers within milliseconds.
 const PATIENCE: Duration = Duration::from_secs(1);
 
-/// A new connection is only stopped again by another change of the membership.
+/// Maximum number of replacement threads. A few are enough, because only another membership change can block a new connection.
 const REPLACEMENTS: u32 = 3;

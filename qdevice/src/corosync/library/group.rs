@@ -55,17 +55,17 @@ impl GroupClient {
             .ok();
     }
 
-    /// Returns when corosync is not synchronising a new ring, which it shows by letting a process join a group.
+    /// Waits until corosync is not synchronising a ring, which is the case when it lets a process join a group.
     ///
-    /// The caller gets the connections, because closing them takes time in which the next ring could begin.
+    /// Returns the connections for the caller to close later, because the next ring could begin while they are being closed.
     pub(super) fn await_synchronisation(&mut self) -> Result<[Cpg; 2], ConnectFault> {
         let connection = self.connect_to(START_GROUP)?;
         // corosync also accepts a join while the nodes negotiate a ring, whose synchronisation may begin at any moment.
         // The notification of the join needs the token, so it arrives only after that negotiation.
         let mut notification = [PollFd::from_borrowed_fd(connection.fd()?, PollFlags::IN)];
-        // Whatever ends this wait, the next call finds a synchronisation that has begun meanwhile.
+        // The result does not matter, because the second join detects any synchronisation that has started in the meantime.
         let _ = poll(&mut notification, Some(&NOTIFICATION_WAIT));
-        // corosync would spin on a request over the first connection until that synchronisation ends.
+        // Use a new connection, because a request on the first one would make corosync spin until the synchronisation ends.
         let second = self.until_accepted(|| {
             let mut second = Cpg::connect()?;
             match second.join(START_GROUP) {
@@ -95,7 +95,7 @@ impl GroupClient {
         self.connection = Some(connection);
     }
 
-    /// Repeats a call while corosync is busy, which it is during a membership change, unless the daemon ends.
+    /// Retries a call for as long as corosync is busy, as it is during a membership change. Gives up when the daemon shuts down.
     #[expect(clippy::disallowed_methods, reason = "this thread has no other work")]
     fn until_accepted<T>(
         &self,
@@ -114,7 +114,7 @@ impl GroupClient {
 
 /// Name of the group, as `corosync-cpgtool` shows it.
 const GROUP: &str = "corosync-qdevice";
-/// Group that a starting daemon joins for a moment. Members of [`GROUP`] are expected to take part in the agreement.
+/// Group that a starting daemon joins briefly. It cannot use [`GROUP`], whose members are expected to take part in the agreement.
 const START_GROUP: &str = "corosync-qdevice-start";
 const PAUSE: Duration = Duration::from_millis(200);
 const NOTIFICATION_WAIT: Timespec = Timespec {

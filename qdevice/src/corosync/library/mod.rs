@@ -37,7 +37,7 @@ pub struct Library {
     retries: u32,
     /// Result of the last [`Corosync::cast_again`], until it is read.
     repeated_cast: Option<JobResult<Result<(), CsError>>>,
-    /// Last line given to [`Corosync::set_text`]. `None` at first: the last daemon may have left one.
+    /// Last line passed to [`Corosync::set_text`]. Initially `None` rather than empty, because the previous daemon may have left one.
     text: Option<String>,
 }
 
@@ -72,8 +72,8 @@ impl Library {
         }
     }
 
-    /// Registers the device, but not early in the synchronisation of a new ring, where that can abort corosync on a node that
-    /// has not met this one before. docs/design/upstream-defects.md explains the defect.
+    /// Registers the device, avoiding the start of a ring's synchronisation. A registration at that point can crash corosync on a peer that
+    /// has never seen this node, as docs/design/upstream-defects.md explains.
     async fn register_between_rings(&self, name: CString) -> Result<(), CsError> {
         let register = |client: &mut VotequorumClient| client.register(name);
         let nodes = self.cmap.nodes();
@@ -114,7 +114,7 @@ impl Corosync for Library {
         retry(self.retries, register, |error| *error == CsError::TRY_AGAIN)
             .await
             .map_err(RegisterFault::Register)?;
-        // It says the same while a ring forms, as when this node has just started and meets the others.
+        // corosync also says "try again" while a ring forms, for example when this node has just started and is joining the others.
         let track = async || {
             let tracked = self.votequorum.run(VotequorumClient::track).await;
             tracked.map_err(RegisterFault::Info)?
@@ -197,7 +197,7 @@ impl Corosync for Library {
     fn set_text(&mut self, text: String) {
         if self.text.as_ref() != Some(&text) {
             self.text = Some(text.clone());
-            // After the vote: the jobs run in order.
+            // Jobs run in order, so this does not delay a poll that is already queued.
             drop(self.votequorum.submit(|client| client.set_text(text)));
         }
     }
@@ -224,11 +224,11 @@ impl Corosync for Library {
     }
 }
 
-/// Longest wait before a registration. A synchronisation that takes longer has passed its dangerous part, and waits for the device
-/// of another node. The arbiter of that node may in turn be waiting for this daemon.
+/// Longest time by which a registration is delayed. A synchronisation that takes longer is past the point where corosync can crash, and is
+/// waiting for another node's device, whose arbiter may in turn be waiting for this daemon.
 const SYNCHRONISATION_WAIT: Duration = Duration::from_secs(2);
 
-/// Time for which a vote is cast again while corosync is busy. After that, the node has to check its leases again.
+/// How long a poll is retried while corosync is busy. After that, the node has to check its leases again.
 const CAST_RETRY_TIME: Millis = Millis(50);
 const CAST_PAUSE: Duration = Duration::from_millis(10);
 

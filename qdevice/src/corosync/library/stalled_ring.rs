@@ -1,16 +1,16 @@
-//! Decides when the device leaves votequorum, so that a node which is partly cut off can lose its quorum.
+//! Decides when to unregister the device, so that a partly isolated node can notice that it has lost quorum.
 //!
-//! If a node reaches only some of the others, each of its rings ends within milliseconds. That can be enough to complete the ring,
-//! but hardly ever for a poll, and applications hear of a lost quorum only when a ring completes. votequorum does not wait for a
-//! device that is unregistered. See "A broken link stalls every ring" in docs/design/upstream-defects.md.
+//! If a node reaches only some of its peers, each of its rings lasts only milliseconds. That is hardly ever long enough to wait for a poll,
+//! yet applications only learn of a lost quorum when a ring completes. Without a registered device, votequorum does not wait, so a ring has
+//! a chance to complete. See "A broken link stalls every ring" in docs/design/upstream-defects.md.
 //!
-//! Nothing here can cast a vote, because unregistering has the effect of a withdrawal.
+//! Unregistering has the same effect as a withdrawal, so this module can never cause a vote to be cast.
 
 use crate::corosync::ffi::Info;
 use crate::corosync::{CsError, Event, Poll};
 use libqdevice::base::{Millis, Quorate, Time};
 
-/// The progress of corosync's rings, as the notifications and the results of polls show it.
+/// Tracks whether corosync is completing its rings, based on its notifications and the results of polls.
 #[derive(Debug, Default)]
 pub(super) struct RingProgress {
     /// Number of nodes in the last ring that votequorum has announced.
@@ -26,9 +26,9 @@ pub(super) struct RingProgress {
 enum Device {
     #[default]
     Registered,
-    /// No ring has completed since a poll at this time, which was rejected or withdrew the vote.
+    /// A poll at this time was rejected or withdrew the vote, and no ring has completed since.
     DelayedSince(Time),
-    /// The node is alone in a second ring, although the first one has not completed.
+    /// corosync has started a second single-node ring without completing the first.
     Stalled,
     Unregistered,
 }
@@ -75,7 +75,7 @@ impl RingProgress {
         false
     }
 
-    /// Returns true once between two completed rings.
+    /// Returns whether to log a warning, which is done only once until the next ring completes.
     pub(super) const fn take_warning(&mut self) -> bool {
         !std::mem::replace(&mut self.has_warned, true)
     }
@@ -93,7 +93,7 @@ impl RingProgress {
         self.device == Device::Unregistered
     }
 
-    /// The device returns only to a completed ring, because an earlier registration can abort corosync on another node.
+    /// Decides how to perform a poll. The device is only registered again in a completed ring, because doing so earlier can crash a peer.
     pub(super) fn step_for(&self, poll: Poll) -> Step {
         let is_quorate = self.quorate == Quorate::Yes;
         if !self.is_unregistered() {
@@ -101,7 +101,7 @@ impl RingProgress {
         } else if self.is_complete && (poll.vote || is_quorate || self.members > 1) {
             Step::RegisterFirst
         } else if poll.vote || is_quorate {
-            // The node must not confirm a withdrawal yet, or the others would run beside its old quorum.
+            // Report a failure so that the node does not confirm a NACK while its applications still believe that it is quorate.
             Step::StayOut(Err(CsError::MESSAGE_ERROR))
         } else {
             Step::StayOut(Ok(()))
@@ -109,11 +109,11 @@ impl RingProgress {
     }
 }
 
-/// Whether unregistering does no harm: the node is alone, and would have no quorum even if votequorum accepted this poll.
+/// Whether it is harmless to unregister, because the node is alone and would be inquorate even if votequorum accepted this poll.
 ///
-/// With `wait_for_all`, it does harm. A ring that the node rejoins would complete before its vote, so it would keep waiting.
+/// It is never harmless with `wait_for_all`, because a ring that the node rejoins would complete without the vote and keep waiting.
 ///
-/// votequorum updates `info` at the start of a ring, even if it never announces that ring.
+/// `info` is current, because votequorum updates it at the start of every ring, even one that it never announces.
 pub(super) fn may_unregister(info: &Info, poll: Poll) -> bool {
     let with_device = info.node_votes.saturating_add(info.qdevice_votes);
     let own_votes = |is_cast| {

@@ -94,9 +94,10 @@ impl VotequorumClient {
         Ok(())
     }
 
-    /// Whether a synchronisation may be waiting for a device, so that a delayed registration could cost this node its quorum.
+    /// Whether registration is urgent, because a synchronisation may be waiting for a device and a delay could make this node lose quorum.
     ///
-    /// Repeating a registration sends no message. A new one is urgent only in a cluster whose nodes have all met this one.
+    /// Repeating an existing registration is always safe, as it sends no message. A new one is only urgent if this node
+    /// has seen all others.
     pub(super) fn must_register_at_once(
         &mut self,
         nodes: &BTreeSet<NodeId>,
@@ -124,7 +125,7 @@ impl VotequorumClient {
         Ok(())
     }
 
-    /// Replaces the registration. The new one has no vote, and is not alive.
+    /// Unregisters the device and registers it again, which clears its vote and its "alive" flag.
     pub(super) fn register_anew(&mut self) -> Result<(), CsError> {
         self.unregister()?;
         self.register(self.name.clone())
@@ -220,7 +221,7 @@ impl VotequorumClient {
                 self.progress.on_registered();
                 self.attach_text();
                 tell!(Notice, "The quorum device is registered again");
-                // Registering needs the token, so the decision to poll may be too old by now.
+                // Registering may have had to wait for the token, so ask the node to check its leases again before it polls.
                 Err(CsError::TRY_AGAIN)
             }
         }
@@ -264,10 +265,10 @@ impl VotequorumClient {
         Ok(())
     }
 
-    /// Makes corosync send a message that changes nothing, so that a new ring completes straight after our poll.
+    /// Makes corosync send a harmless message, so that a new ring completes immediately after our poll.
     ///
-    /// votequorum notices the poll only when the token moves, and an idle ring holds its token until somebody sends. After a
-    /// fault in one direction, each ring ends before that. docs/design/upstream-defects.md explains the choice of the call.
+    /// votequorum only notices the poll when the token moves, and an idle ring holds the token until there is something to send. After a
+    /// one-way network fault, each ring would end before then. docs/design/upstream-defects.md explains why this call was chosen.
     fn wake_token(&mut self) {
         let name = self.name.clone();
         if let Err(error) = self.connected().and_then(|it| it.rename(&name, &name)) {
@@ -337,10 +338,10 @@ impl VotequorumClient {
     }
 }
 
-/// Registers the device, also if votequorum has one without a name.
+/// Registers the device, first removing a nameless device if votequorum has one.
 ///
-/// That happens if a device was registered while the membership changed. votequorum would then reject every device until it
-/// restarts. [C: `message_handler_req_exec_votequorum_qdevice_reg` in exec/votequorum.c]
+/// A registration during a membership change can leave such a device behind, and votequorum would then reject all others until it restarts.
+/// [C: `message_handler_req_exec_votequorum_qdevice_reg` in exec/votequorum.c]
 fn register(connection: &mut Votequorum, name: &CStr) -> Result<(), CsError> {
     match connection.register(name) {
         Err(CsError::EXIST) if NamelessDevice::Unregister.send().is_ok() => {
