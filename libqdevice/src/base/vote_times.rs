@@ -9,6 +9,20 @@
 
 use super::Millis;
 
+/// Longest [`lease`], in tenths of a heartbeat.
+const LEASE_TENTHS: u64 = 14;
+/// The server's wait for a [`silent`] node, in tenths of a heartbeat.
+const WAIT_TENTHS: u64 = 15;
+/// Assumed maximum difference between the clock rates of a node and a server, in percent.
+const DRIFT_PERCENT: u64 = 1;
+/// Assumed maximum delay between the guard's decision and the poll reaching votequorum, in percent of the timeout.
+const POLL_DELAY_PERCENT: u64 = 6;
+
+/// The lease inequality: whether a vote ends within the server's `wait`, even if the node's clock is slow and its last poll is late.
+const fn vote_ends_in_time(timeout: u64, lease: u64, wait: u64) -> bool {
+    lease * (100 + DRIFT_PERCENT) + timeout * POLL_DELAY_PERCENT <= wait * 100
+}
+
 /// Returns the heartbeat for this `quorum.device.timeout`, which is four fifths of it, as in the C program.
 ///
 /// The result is clamped to `min` and `max`. A `max` below [`LONGEST`] is raised to that value, because it could
@@ -17,7 +31,7 @@ pub fn heartbeat(timeout: Millis, min: Millis, max: Millis) -> Millis {
     millis(four_fifths(timeout)).max(min).min(max.max(LONGEST))
 }
 
-fn four_fifths(length: Millis) -> u64 {
+const fn four_fifths(length: Millis) -> u64 {
     times(length, 4) / 5
 }
 
@@ -28,8 +42,17 @@ pub const LONGEST: Millis = Millis(120_000);
 ///
 /// Usually 1.4 heartbeats, but at least `MARGIN` less than [`silent`]. It is never shorter than the timeout of votequorum.
 pub fn lease(heartbeat: Millis) -> Millis {
-    let early = (times(heartbeat, 15) / 10).saturating_sub(MARGIN);
-    let length = (times(heartbeat, 14) / 10).min(early);
+    // All terms of the inequality scale with the timeout, so checking one value is enough. A test covers rounding and clamping.
+    const {
+        let timeout = Millis(10_000);
+        let tenth = four_fifths(timeout) / 10;
+        assert!(
+            vote_ends_in_time(timeout.0 as u64, LEASE_TENTHS * tenth, WAIT_TENTHS * tenth),
+            "a node's vote must end before the server may give it to another partition"
+        );
+    }
+    let early = (times(heartbeat, WAIT_TENTHS) / 10).saturating_sub(MARGIN);
+    let length = (times(heartbeat, LEASE_TENTHS) / 10).min(early);
     // One millisecond more, because the heartbeat is rounded down.
     millis(length.max(times(heartbeat, 5) / 4 + 1))
 }
@@ -59,12 +82,12 @@ const MARGIN: u64 = 250;
 
 /// Returns how long after a node's last message the server waits for its lease to expire.
 pub fn silent(heartbeat: Millis) -> Millis {
-    millis(times(heartbeat, 15) / 10)
+    millis(times(heartbeat, WAIT_TENTHS) / 10)
 }
 
 /// Returns the longest heartbeat with which the server times out a silent node at least a second before `limit`.
 pub fn heartbeat_within(limit: Millis) -> Millis {
-    millis(u64::from(limit.0.saturating_sub(1_000)) * 10 / 15)
+    millis(u64::from(limit.0.saturating_sub(1_000)) * 10 / WAIT_TENTHS)
 }
 
 /// Returns a usable heartbeat that does not exceed `longest`.
@@ -149,8 +172,8 @@ pub(crate) fn merge_of_rings(heartbeat: Millis, ring_time: Millis) -> Millis {
 const MIN_ECHO_INTERVAL: u32 = 1_000;
 const MAX_ECHO_INTERVAL: u32 = 2_000;
 
-fn times(length: Millis, factor: u64) -> u64 {
-    u64::from(length.0) * factor
+const fn times(length: Millis, factor: u64) -> u64 {
+    length.0 as u64 * factor
 }
 
 fn millis(length: u64) -> Millis {
@@ -202,6 +225,24 @@ mod tests {
         for number in (0..200_000).chain((0..4096).map(|n| u32::MAX - n)) {
             let expected = (f64::from(number) * 0.8) as u64;
             assert_eq!(four_fifths(Millis(number)), expected, "{number}");
+        }
+    }
+
+    #[test]
+    fn lease_inequality_holds_for_every_timeout() {
+        for timeout in 1..=LONGEST_TIMEOUT {
+            let usual = heartbeat(Millis(timeout), Millis(1_000), LONGEST);
+            let slow = slow_heartbeat(usual);
+            for (lease, wait) in [
+                (lease(usual), silent(usual)),
+                (lease(slow), silent(slow)),
+                (lease(slow), after_restart(usual)),
+            ] {
+                assert!(
+                    vote_ends_in_time(timeout.into(), lease.0.into(), wait.0.into()),
+                    "{timeout}"
+                );
+            }
         }
     }
 
