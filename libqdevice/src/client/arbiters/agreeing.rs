@@ -41,7 +41,7 @@ pub(in crate::client) struct Agreeing {
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
 struct Channel {
     /// Number of the last announcement sent on this channel.
-    told: Option<u64>,
+    last_sent: Option<u64>,
     /// Other nodes that are connected to the server.
     nodes: BTreeSet<NodeId>,
 }
@@ -123,13 +123,13 @@ impl Agreeing {
     /// Handles a change of the process group.
     pub(in crate::client) fn on_group(&mut self, members: BTreeSet<NodeId>) {
         self.group = Some(Channel::default());
-        self.consensus.set_together(members);
+        self.consensus.set_group_members(members);
     }
 
     /// Handles the answer to [`Action::ReadDevices`].
     pub(in crate::client) fn on_devices_alive(&mut self, alive: &BTreeSet<NodeId>) {
         for node in self.outsiders.on_alive(alive) {
-            self.consensus.note_silent(node);
+            self.consensus.note_non_participant(node);
         }
     }
 
@@ -138,7 +138,7 @@ impl Agreeing {
         let consensus = &self.consensus;
         if consensus.own().counts_wanted()
             || local.membership.forming
-            || !consensus.is_together(local.config.node)
+            || !consensus.is_in_group(local.config.node)
         {
             return BTreeSet::new();
         }
@@ -146,7 +146,7 @@ impl Agreeing {
             .membership
             .nodes
             .ids()
-            .filter(|node| !consensus.is_together(*node) && !self.reaches(*node))
+            .filter(|node| !consensus.is_in_group(*node) && !self.reaches(*node))
             .collect()
     }
 
@@ -218,7 +218,7 @@ impl Agreeing {
                     }
                 }
                 Some(text) => self.on_text(node, text),
-                None => self.consensus.note_silent(node),
+                None => self.consensus.note_non_participant(node),
             }
         }
     }
@@ -278,7 +278,7 @@ impl Agreeing {
             own.processes = servers.processes();
         }
         own.lacks_processes = !is_asked || !servers.has_reached_all_running(turn.now);
-        if self.consensus.may_be_judged_apart() {
+        if self.consensus.may_vote_independently() {
             // Only report connections this old, so that a restart that other nodes have not noticed yet is not mistaken
             // for a second server.
             let age = vote_times::silent(self.consensus.longest_heartbeat());
@@ -332,7 +332,7 @@ impl Agreeing {
         let own = self.consensus.own();
         let group = self.group.iter_mut().map(|group| (&PROCESS_GROUP, group));
         for (server, channel) in self.channels.iter_mut().chain(group) {
-            if channel.told.replace(own.number) != Some(own.number) {
+            if channel.last_sent.replace(own.number) != Some(own.number) {
                 let relay = Relay {
                     text: Some(own.to_text()),
                     ..Relay::default()

@@ -31,7 +31,7 @@ pub(in crate::client) struct Consensus {
     /// Last known heartbeat intervals of the other nodes.
     heartbeats: BTreeMap<NodeId, Millis>,
     /// Members of the process group, whose announcements are known to be up to date.
-    together: BTreeSet<NodeId>,
+    group_members: BTreeSet<NodeId>,
     yields_to: BTreeSet<NodeId>,
     /// Whether this node is quorate and has the vote of its active arbiters.
     is_serving: bool,
@@ -72,7 +72,7 @@ impl Consensus {
             heard: BTreeMap::new(),
             silent: BTreeSet::new(),
             heartbeats: stored.heartbeats,
-            together: BTreeSet::new(),
+            group_members: BTreeSet::new(),
             yields_to: stored.yields_to,
             is_serving: false,
         }
@@ -105,8 +105,8 @@ impl Consensus {
     }
 
     /// Whether a node is a member of the process group.
-    pub(super) fn is_together(&self, node: NodeId) -> bool {
-        self.together.contains(&node)
+    pub(super) fn is_in_group(&self, node: NodeId) -> bool {
+        self.group_members.contains(&node)
     }
 
     pub(super) const fn set_serving(&mut self, is_serving: bool) {
@@ -118,7 +118,7 @@ impl Consensus {
     }
 
     /// Whether another node may be getting its vote independently of this one, from other servers or under another cluster name.
-    pub(super) fn may_be_judged_apart(&self) -> bool {
+    pub(super) fn may_vote_independently(&self) -> bool {
         let is_open = self.own.agreement.sets.is_empty();
         self.others().any(|peer| {
             peer.has_other_name(&self.own.cluster)
@@ -189,17 +189,17 @@ impl Consensus {
     }
 
     /// Handles a change of the process group. Each member announces itself again.
-    pub(super) fn set_together(&mut self, members: BTreeSet<NodeId>) {
+    pub(super) fn set_group_members(&mut self, members: BTreeSet<NodeId>) {
         let heard = self.heard.iter_mut();
         for (_, known) in heard.filter(|(node, _)| members.contains(node)) {
             known.number = 0;
             known.runs.clear();
         }
-        self.together = members;
+        self.group_members = members;
     }
 
     /// Records that a connected node does not support the agreement.
-    pub(super) fn note_silent(&mut self, node: NodeId) {
+    pub(super) fn note_non_participant(&mut self, node: NodeId) {
         self.heard.remove(&node);
         self.yields_to.remove(&node);
         self.silent.insert(node);
@@ -240,7 +240,8 @@ impl Consensus {
             .iter()
             .filter_map(|node| {
                 let peer = self.heard.get(node)?;
-                (self.together.contains(node) || !self.refuses(peer)).then_some(&peer.agreement)
+                (self.group_members.contains(node) || !self.refuses(peer))
+                    .then_some(&peer.agreement)
             })
             .filter(|agreement| rank(agreement) > rank(&self.own.agreement))
             .max_by_key(|agreement| rank(agreement))
@@ -375,7 +376,7 @@ impl Consensus {
         let runs: BTreeSet<_> = all.iter().map(|peer| &peer.runs).collect();
         let are_apart = runs.len() > 1 && runs.iter().all(|runs| !runs.is_empty());
         let lowest = self.announcement(*self.own.nodes.first()?)?;
-        (are_apart && self.own.nodes.is_subset(&self.together)).then(|| lowest.wanted.clone())
+        (are_apart && self.own.nodes.is_subset(&self.group_members)).then(|| lowest.wanted.clone())
     }
 
     /// Whether every node that this one has heard from has stored the current agreement and is configured with its arbiters.
@@ -393,7 +394,10 @@ impl Consensus {
     /// leads to a different server on another member, because that member would adopt the agreement too.
     pub(super) fn take_over(&self) -> Option<Agreement> {
         let current = &self.own.agreement;
-        let mut members = self.together.iter().filter_map(|node| self.heard.get(node));
+        let mut members = self
+            .group_members
+            .iter()
+            .filter_map(|node| self.heard.get(node));
         let is_safe = !members.any(|peer| peer.reaches_other_server(&self.own));
         (!self.own.counts_wanted() && !self.own.has_agreed_arbiters && is_safe).then(|| Agreement {
             take_overs: current.take_overs.saturating_add(1),
@@ -655,14 +659,14 @@ mod tests {
     #[test]
     fn node_without_part_ends_agreement() {
         let mut cluster = Cluster::new(&[&["a"], &["a"], &["a"]], &[&["a"]]);
-        cluster.nodes[0].note_silent(NodeId(3));
+        cluster.nodes[0].note_non_participant(NodeId(3));
         cluster.settle();
         // Node 3 is replaced by one that takes part.
         assert_eq!(cluster.sets(1), [set(&["a"])]);
-        cluster.nodes[0].note_silent(NodeId(3));
+        cluster.nodes[0].note_non_participant(NodeId(3));
         assert!(cluster.step(0));
         assert_eq!(cluster.sets(0), []);
-        cluster.nodes[0].note_silent(NodeId(9));
+        cluster.nodes[0].note_non_participant(NodeId(9));
         cluster.settle();
         assert_eq!(cluster.sets(0), [set(&["a"])], "node 9 is not configured");
     }
@@ -714,7 +718,7 @@ mod tests {
             cluster.nodes[0].own.processes = [("b".into(), 7)].into();
             cluster.nodes[1].own.processes = [("b".into(), process)].into();
             cluster.nodes[0]
-                .together
+                .group_members
                 .extend(is_member.then_some(NodeId(2)));
             cluster.announce(1);
             cluster.deliver_all();
@@ -833,7 +837,7 @@ mod tests {
         let may_be_apart = |wanted, sets| {
             let mut cluster = Cluster::new(&[&["a"], &[wanted]], sets);
             cluster.deliver_all();
-            cluster.nodes[0].may_be_judged_apart()
+            cluster.nodes[0].may_vote_independently()
         };
         assert!(may_be_apart("b", &[]));
         assert!(!may_be_apart("a", &[]));

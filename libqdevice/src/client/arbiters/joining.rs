@@ -174,8 +174,8 @@ impl Peers<'_> {
         let Some(other) = self.announcement(node) else {
             // Only our server can report a node that runs the C program or an early release. Absence from the process group is not enough
             // to identify one, because during a split our own nodes leave the group before they leave the ring.
-            let is_outside_group = consensus.is_together(self.local.config.node)
-                && !consensus.is_together(node)
+            let is_outside_group = consensus.is_in_group(self.local.config.node)
+                && !consensus.is_in_group(node)
                 && consensus.announcement(node).is_none();
             let is_at_own_server =
                 consensus.silent().contains(&node) && self.agreeing.reaches(node);
@@ -207,7 +207,7 @@ impl Peers<'_> {
     /// Returns a node's announcement only if the node is in the process group, because it may otherwise be outdated.
     fn announcement(&self, node: NodeId) -> Option<&Announcement> {
         let consensus = self.agreeing.consensus();
-        if consensus.is_together(node) {
+        if consensus.is_in_group(node) {
             consensus.announcement(node)
         } else {
             None

@@ -39,7 +39,7 @@ impl ReturnPlan {
     pub(in crate::client) fn on_vote(&mut self, turn: &mut Turn<'_>) {
         if !turn
             .timers
-            .is_expired(Timer::ReturnVotes, turn.now.after(SAME_TIME))
+            .is_expired(Timer::ReturnVotes, turn.now.after(TOLERANCE))
         {
             self.restart(turn);
         }
@@ -124,7 +124,7 @@ impl ReturnPlan {
 }
 
 /// Tolerance for clock drift and latency between nodes that have scheduled the same return.
-const SAME_TIME: Millis = Millis(1_500);
+const TOLERANCE: Millis = Millis(1_500);
 /// Shortest time between two returns of votes, in milliseconds. The longest is twice as long.
 const SHORT_INTERVAL: u32 = 10_000;
 /// Shortest time between two returns while half of the servers or fewer are reachable.

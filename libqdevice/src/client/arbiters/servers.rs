@@ -20,7 +20,7 @@ pub(in crate::client) struct Servers {
     /// Number of servers in corosync.conf.
     configured: usize,
     /// Maps each alias to the link that is connected to the same server.
-    same_as: BTreeMap<usize, usize>,
+    aliases: BTreeMap<usize, usize>,
 }
 
 impl Index<usize> for Servers {
@@ -42,7 +42,7 @@ impl Servers {
         Self {
             configured: links.len(),
             links,
-            same_as: BTreeMap::new(),
+            aliases: BTreeMap::new(),
         }
     }
 
@@ -104,7 +104,7 @@ impl Servers {
 
     /// Returns the link to each arbiter in corosync.conf, with aliases resolved.
     pub(super) fn links_to_wanted(&self) -> impl Iterator<Item = usize> {
-        (0..self.configured).map(|server| self.same_as.get(&server).copied().unwrap_or(server))
+        (0..self.configured).map(|server| self.aliases.get(&server).copied().unwrap_or(server))
     }
 
     /// Returns the random process numbers of the configured servers, or `None` unless all have been connected for at least `age`.
@@ -141,7 +141,7 @@ impl Servers {
 
     /// Returns the host name of each alias, paired with the name under which its server is connected.
     pub(in crate::client) fn other_names(&self) -> impl Iterator<Item = (&str, &str)> {
-        let pairs = self.same_as.iter();
+        let pairs = self.aliases.iter();
         pairs.map(|(other, connected)| (self[*other].host(), self[*connected].host()))
     }
 
@@ -159,7 +159,7 @@ impl Servers {
             None => (0..self.configured).map(Some).collect(),
         });
         let other_names = self
-            .same_as
+            .aliases
             .iter()
             .map(|(other, connected)| (*other, *connected));
         Quorum::new(sets.collect(), other_names.collect())
@@ -172,7 +172,7 @@ impl Servers {
             // The set has two spellings of one name, and one server must not count twice.
             return None;
         }
-        let server = self.stand_in_for(named, set).unwrap_or(named);
+        let server = self.resolve_alias(named, set).unwrap_or(named);
         let is_agreed_server = arbiter.id.may_be(guard.grant(server).identity());
         is_agreed_server.then_some(server)
     }
@@ -190,13 +190,13 @@ impl Servers {
     }
 
     /// If link `named` is an alias, returns the connected link whose vote may be used in its place.
-    fn stand_in_for(&self, named: usize, set: &BTreeSet<Arbiter>) -> Option<usize> {
-        let other = *self.same_as.get(&named)?;
+    fn resolve_alias(&self, named: usize, set: &BTreeSet<Arbiter>) -> Option<usize> {
+        let other = *self.aliases.get(&named)?;
         if self.first_name_of(other, set).is_some() {
             // The set has both names, and one server must not count twice.
             return None;
         }
-        let mut pairs = self.same_as.iter();
+        let mut pairs = self.aliases.iter();
         if pairs.any(|(earlier, connected)| {
             *earlier < named && *connected == other && self.first_name_of(*earlier, set).is_some()
         }) {
@@ -217,14 +217,14 @@ impl Servers {
         turn: &mut Turn<'_>,
     ) {
         let server = turn.server;
-        self.same_as.remove(&server);
+        self.aliases.remove(&server);
         if let Some((run, other)) =
             duplicate_at.and_then(|run| Some((run, self.connected_to(run)?)))
         {
             if server < self.configured && other >= self.configured {
                 self.move_to_configured_name(other, run, turn);
             } else {
-                self.same_as.insert(server, other);
+                self.aliases.insert(server, other);
             }
         }
         // A server that supports the relay sends its identity in the next message. For any other, use its certificate.
@@ -240,9 +240,9 @@ impl Servers {
     pub(super) fn identify(&mut self, identity: ServerIdentity, turn: &mut Turn<'_>) {
         let server = turn.server;
         if turn.grant().identity() != identity {
-            self.same_as.retain(|&other, connected| {
+            self.aliases.retain(|&other, connected| {
                 if *connected == server {
-                    self.links[other].rest(Some(turn.now.after(LATER)));
+                    self.links[other].rest(Some(turn.now.after(ALIAS_CONNECT_DELAY)));
                     self.links[other].connect_soon(turn.now);
                 }
                 *connected != server
@@ -264,10 +264,10 @@ impl Servers {
         old_link.rest(None);
         successor.succeed(old_link, turn);
         turn.guard.on_other_name(old, new, run);
-        for connected in self.same_as.values_mut().filter(|link| **link == old) {
+        for connected in self.aliases.values_mut().filter(|link| **link == old) {
             *connected = new;
         }
-        self.same_as.insert(old, new);
+        self.aliases.insert(old, new);
     }
 
     /// Returns the link that is connected to the server process with this number.
@@ -282,8 +282,8 @@ impl Servers {
     ///
     /// When that connection closes, the other link gets a head start if it has kept its vote or is already reconnecting. If the kept vote
     /// needs no lease, the alias does not connect at all, because its handshake would invalidate the vote.
-    pub(in crate::client) fn rest_other_names(&mut self, turn: &Turn<'_>) {
-        self.same_as.retain(|&server, other| {
+    pub(in crate::client) fn suspend_aliases(&mut self, turn: &Turn<'_>) {
+        self.aliases.retain(|&server, other| {
             let grant = turn.guard.grant(*other);
             let has_kept_vote = turn.is_backed_by(*other) && grant.is_kept();
             let needs_no_lease = has_kept_vote && turn.guard.proof().holds(turn.local);
@@ -292,7 +292,7 @@ impl Servers {
             let goes_first =
                 is_connected || has_kept_vote || other.state() == ConnectionState::Connecting;
             let may_connect = !is_connected && !needs_no_lease;
-            self.links[server].rest(may_connect.then_some(turn.now.after(LATER)));
+            self.links[server].rest(may_connect.then_some(turn.now.after(ALIAS_CONNECT_DELAY)));
             if !goes_first {
                 self.links[server].connect_soon(turn.now);
             }
@@ -325,7 +325,7 @@ impl Servers {
             }
         }
         for (server, link) in self.links.iter_mut().enumerate().skip(self.configured) {
-            let has_other_name = self.same_as.values().any(|other| *other == server);
+            let has_other_name = self.aliases.values().any(|other| *other == server);
             if !has_other_name
                 && link.end().is_none()
                 && agreement
@@ -339,7 +339,7 @@ impl Servers {
 }
 
 /// Delay before connecting to a server under its second name.
-const LATER: Millis = Millis(5_000);
+const ALIAS_CONNECT_DELAY: Millis = Millis(5_000);
 
 /// Extra time allowed for connecting to the remaining servers once a majority is connected.
 const CONNECT_TIME: Millis = Millis(3_000);

@@ -11,11 +11,11 @@ use crate::client::call::timers::Timer;
 
 /// The pending takeover, if any.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
-pub(in crate::client) struct TakeOver(Option<Subject>);
+pub(in crate::client) struct TakeOver(Option<Target>);
 
 /// The record of the old arbiters that the takeover replaces.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
-enum Subject {
+enum Target {
     Agreement,
     /// The stored server ids, if the nodes have no agreement. Each entry is a link and the identity of the new server that it reaches.
     Links(Vec<(usize, ServerIdentity)>),
@@ -23,7 +23,7 @@ enum Subject {
 
 impl TakeOver {
     /// Schedules the replacement of the agreement, unless a majority of its arbiters is reachable.
-    pub(in crate::client) fn order_for_agreement(
+    pub(in crate::client) fn schedule_for_agreement(
         &mut self,
         agreeing: &mut Agreeing,
         turn: &mut Turn<'_>,
@@ -31,27 +31,27 @@ impl TakeOver {
         if agreeing.has_lost_arbiters() {
             // Waiting for a lease is enough, because a cluster with an agreement has no C nodes.
             let wait = vote_times::after_restart(agreeing.consensus().longest_heartbeat());
-            self.order(Subject::Agreement, wait, turn);
+            self.schedule(Target::Agreement, wait, turn);
         }
         agreeing.stop_yielding();
     }
 
     /// Schedules a takeover for the connected servers that are withholding the vote because this node previously used a different server.
-    pub(in crate::client) fn order_for_links(&mut self, servers: &Servers, turn: &mut Turn<'_>) {
+    pub(in crate::client) fn schedule_for_links(&mut self, servers: &Servers, turn: &mut Turn<'_>) {
         let links: Vec<_> = servers
             .iter()
             .enumerate()
             .filter_map(|(server, link)| Some((server, link.new_server(turn.local)?)))
             .collect();
         if !links.is_empty() {
-            self.order(Subject::Links(links), turn.local.longest_vote(), turn);
+            self.schedule(Target::Links(links), turn.local.longest_vote(), turn);
         }
     }
 
     /// Starts the wait. Repeating the same request does not restart it.
-    fn order(&mut self, subject: Subject, wait: Millis, turn: &mut Turn<'_>) {
-        if self.0.as_ref() != Some(&subject) {
-            self.0 = Some(subject);
+    fn schedule(&mut self, target: Target, wait: Millis, turn: &mut Turn<'_>) {
+        if self.0.as_ref() != Some(&target) {
+            self.0 = Some(target);
             turn.timers.set(Timer::TakeOver, turn.now.after(wait));
         }
     }
@@ -78,20 +78,20 @@ impl TakeOver {
         let have_returned = agreeing
             .as_deref()
             .is_none_or(|agreeing| !agreeing.has_lost_arbiters());
-        if self.0 == Some(Subject::Agreement) && have_returned {
+        if self.0 == Some(Target::Agreement) && have_returned {
             return self.abandon(agreeing, turn);
         }
         if !turn.timers.take_expired(Timer::TakeOver, turn.now) {
             return;
         }
         match (self.0.take(), agreeing) {
-            (Some(Subject::Agreement), Some(agreeing)) => agreeing.set_replacing(true),
-            (Some(Subject::Links(links)), _) => {
+            (Some(Target::Agreement), Some(agreeing)) => agreeing.set_replacing(true),
+            (Some(Target::Links(links)), _) => {
                 for (server, id) in links {
                     servers[server].accept_server(id, &mut turn.of(server));
                 }
             }
-            (Some(Subject::Agreement), None) | (None, _) => {}
+            (Some(Target::Agreement), None) | (None, _) => {}
         }
     }
 }

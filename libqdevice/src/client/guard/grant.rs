@@ -38,8 +38,8 @@ pub struct Grant {
     /// [`Greeting::accepted_at`] of the last connection.
     accepted_at: Time,
     connection: Option<Connection>,
-    standing: Standing,
-    term: Term,
+    state: State,
+    lease_source: LeaseSource,
     /// Whether the lease remains valid for as long as votequorum keeps the vote from the last poll.
     covers_poll: bool,
 }
@@ -57,7 +57,7 @@ struct Connection {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-enum Standing {
+enum State {
     /// The server may give the vote to another partition at any time, without waiting for this node.
     Released,
     /// The node holds no grant, but has not told the server that it has given up the vote.
@@ -69,7 +69,7 @@ enum Standing {
 
 /// Selects the lease that applies to a grant.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-enum Term {
+enum LeaseSource {
     /// The lease of the open connection, if there is one.
     Connection,
     /// A lease left over from an earlier connection or daemon. It cannot be renewed.
@@ -85,8 +85,8 @@ impl Grant {
             run: None,
             accepted_at: Time::from_millis(0),
             connection: None,
-            standing: Standing::Released,
-            term: Term::Connection,
+            state: State::Released,
+            lease_source: LeaseSource::Connection,
             covers_poll: false,
         }
     }
@@ -97,9 +97,9 @@ impl Grant {
 
     /// Returns the ring for which the grant is valid, or `None` if the node holds no grant.
     pub const fn ring(&self) -> Option<RingId> {
-        match self.standing {
-            Standing::Granted(ring) | Standing::Paused(ring) => Some(ring),
-            Standing::Released | Standing::Undecided => None,
+        match self.state {
+            State::Granted(ring) | State::Paused(ring) => Some(ring),
+            State::Released | State::Undecided => None,
         }
     }
 
@@ -117,18 +117,18 @@ impl Grant {
     /// the node confirms a NACK or its lease expires.
     pub fn waits(&self) -> bool {
         let is_ring_known = self.connection.is_some_and(|open| open.is_ring_known);
-        self.standing != Standing::Released && (is_ring_known || self.earlier_lease().is_some())
+        self.state != State::Released && (is_ring_known || self.earlier_lease().is_some())
     }
 
     /// Whether the grant is from an earlier connection or daemon.
     pub fn is_kept(&self) -> bool {
-        self.term != Term::Connection
+        self.lease_source != LeaseSource::Connection
     }
 
     pub const fn earlier_lease(&self) -> Option<Lease> {
-        match self.term {
-            Term::Earlier(lease) => Some(lease),
-            Term::Connection | Term::Ended => None,
+        match self.lease_source {
+            LeaseSource::Earlier(lease) => Some(lease),
+            LeaseSource::Connection | LeaseSource::Ended => None,
         }
     }
 
@@ -138,7 +138,7 @@ impl Grant {
 
     /// Returns the lease, provided that the server will honour it after a disconnect.
     pub fn lasting_lease(&self) -> Option<Lease> {
-        if self.term == Term::Connection && !self.has_leases() {
+        if self.lease_source == LeaseSource::Connection && !self.has_leases() {
             return None;
         }
         self.lease()
@@ -154,10 +154,10 @@ impl Grant {
     }
 
     fn lease(&self) -> Option<Lease> {
-        match self.term {
-            Term::Connection => self.connection_lease(),
-            Term::Earlier(lease) => Some(lease),
-            Term::Ended => None,
+        match self.lease_source {
+            LeaseSource::Connection => self.connection_lease(),
+            LeaseSource::Earlier(lease) => Some(lease),
+            LeaseSource::Ended => None,
         }
     }
 
@@ -171,11 +171,11 @@ impl Grant {
     }
 
     pub(super) fn is_active(&self, local: &Local) -> bool {
-        self.standing == Standing::Granted(local.membership.ring())
+        self.state == State::Granted(local.membership.ring())
     }
 
     /// Whether the link is now closed, and was last connected to the server process `run`.
-    pub(super) fn has_left(&self, run: u64) -> bool {
+    pub(super) fn is_disconnected_from(&self, run: u64) -> bool {
         self.run == Some(run) && self.connection.is_none()
     }
 
@@ -191,7 +191,7 @@ impl Grant {
     /// A server accepts only one connection per node, so such an answer proves that a message on `other` cannot end this link's grant. An
     /// open socket would not be proof, because the server may already have closed its end. The check fails for a grant kept from an earlier
     /// connection, since that grant may come from a different server.
-    pub(super) fn has_outlived_accept_of(&self, other: &Self) -> bool {
+    pub(super) fn was_renewed_after_handshake_of(&self, other: &Self) -> bool {
         !self.is_kept()
             && self
                 .connection_lease()
@@ -228,7 +228,7 @@ impl Grant {
     pub(super) fn open(&mut self, greeting: Greeting, local: &Local) {
         self.close();
         if !self.id.may_be(greeting.id) {
-            self.leave_to_other_server(local);
+            self.on_server_replaced(local);
         }
         // A restarted server derives the expiry of a kept vote from the new heartbeat, so the node must not keep a longer lease.
         let outlasts_greeting = self
@@ -237,8 +237,8 @@ impl Grant {
         if !greeting.has_leases || outlasts_greeting && self.is_active(local) {
             self.end_earlier_lease();
         }
-        if self.standing == Standing::Released {
-            self.standing = Standing::Undecided;
+        if self.state == State::Released {
+            self.state = State::Undecided;
         }
         self.id = greeting.id;
         self.run = greeting.run;
@@ -254,7 +254,7 @@ impl Grant {
 
     pub(super) fn identify(&mut self, identity: ServerIdentity, local: &Local) {
         if !self.identity.may_be(identity) {
-            self.leave_to_other_server(local);
+            self.on_server_replaced(local);
         }
         if self.id == self.identity {
             // The id is derived from the certificates, so it changes when the server loads new ones.
@@ -267,11 +267,11 @@ impl Grant {
     ///
     /// If the nodes have an agreement, this also drops a grant that a proof would extend, because the grant may come from a server outside
     /// the agreement. Without an agreement, any server under a configured name is acceptable.
-    fn leave_to_other_server(&mut self, local: &Local) {
-        if let Term::Earlier(_) | Term::Ended = self.term {
-            self.term = Term::Ended;
+    fn on_server_replaced(&mut self, local: &Local) {
+        if let LeaseSource::Earlier(_) | LeaseSource::Ended = self.lease_source {
+            self.lease_source = LeaseSource::Ended;
             if local.has_agreed_servers() {
-                self.standing = Standing::Undecided;
+                self.state = State::Undecided;
             }
         }
     }
@@ -300,51 +300,53 @@ impl Grant {
     }
 
     pub(super) const fn accept(&mut self, ring: RingId) {
-        self.standing = Standing::Granted(ring);
-        self.term = Term::Connection;
+        self.state = State::Granted(ring);
+        self.lease_source = LeaseSource::Connection;
         self.note_ring_is_known();
     }
 
     pub(super) const fn resume(&mut self, ring: RingId, lease: Lease, identity: ServerIdentity) {
         self.identity = identity;
-        self.standing = Standing::Granted(ring);
-        self.term = Term::Earlier(lease);
+        self.state = State::Granted(ring);
+        self.lease_source = LeaseSource::Earlier(lease);
     }
 
     pub(super) const fn pause(&mut self) {
-        if let (Standing::Granted(ring), Term::Connection) = (self.standing, self.term) {
-            self.standing = Standing::Paused(ring);
+        if let (State::Granted(ring), LeaseSource::Connection) = (self.state, self.lease_source) {
+            self.state = State::Paused(ring);
         }
     }
 
     pub(super) fn close(&mut self) {
-        if self.term == Term::Connection && self.waits() {
-            self.term = self.lasting_lease().map_or(Term::Ended, Term::Earlier);
+        if self.lease_source == LeaseSource::Connection && self.waits() {
+            self.lease_source = self
+                .lasting_lease()
+                .map_or(LeaseSource::Ended, LeaseSource::Earlier);
         }
         self.connection = None;
     }
 
     pub(super) fn end_earlier_lease(&mut self) {
         if self.is_kept() {
-            self.term = Term::Ended;
+            self.lease_source = LeaseSource::Ended;
         }
     }
 
     pub(super) const fn give_up(&mut self) {
         if self.is_held() {
-            self.standing = Standing::Undecided;
+            self.state = State::Undecided;
         }
-        self.term = Term::Connection;
+        self.lease_source = LeaseSource::Connection;
         self.covers_poll = false;
     }
 
-    pub(super) const fn stop_relying(&mut self) {
-        self.standing = Standing::Released;
+    pub(super) const fn mark_released(&mut self) {
+        self.state = State::Released;
     }
 
     pub(super) const fn release(&mut self) {
         self.give_up();
-        self.stop_relying();
+        self.mark_released();
     }
 
     /// Ends the grant if its lease has expired and no proof extends it. Returns whether it has ended.
@@ -356,9 +358,9 @@ impl Grant {
             self.close();
         }
         if self.earlier_lease().is_some_and(|lease| lease.end() <= now) {
-            self.term = Term::Ended;
+            self.lease_source = LeaseSource::Ended;
         }
-        let has_ended = self.term == Term::Ended
+        let has_ended = self.lease_source == LeaseSource::Ended
             && !(self.ring() == Some(local.membership.ring()) && proof.holds(local));
         if has_ended {
             self.give_up();

@@ -33,7 +33,7 @@ impl Guard {
             }
         }
         // Save each grant under the server's aliases too, because the next daemon may know only one of the names.
-        for &(other, connected) in quorum.other_names() {
+        for &(other, connected) in quorum.aliases() {
             if let Some(&grant) = kept.get(hosts[connected]) {
                 kept.insert(hosts[other], grant);
             }

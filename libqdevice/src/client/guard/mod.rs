@@ -176,7 +176,9 @@ impl Guard {
     ///
     /// If link `old` led to the same process and both links are closed, the grant moves from `old` to `new`.
     pub fn on_other_name(&mut self, old: usize, new: usize, run: u64) {
-        if self.grants[old].has_left(run) && self.grants[new].connection_lease().is_none() {
+        if self.grants[old].is_disconnected_from(run)
+            && self.grants[new].connection_lease().is_none()
+        {
             self.grants[new] = self.grants[old].clone();
             self.grants[old].release();
         }
@@ -229,13 +231,13 @@ impl Guard {
 
     /// Records that corosync was too busy for the last poll.
     pub fn on_busy(&mut self, now: Time) {
-        self.outbox.hold_again();
+        self.outbox.requeue();
         self.polls.on_busy(now);
     }
 
     /// Records that votequorum has rejected the last poll because it has already moved to a newer ring.
     pub fn on_old_ring(&mut self) {
-        self.outbox.hold_again();
+        self.outbox.requeue();
         self.polls.on_old_ring();
     }
 }
@@ -281,7 +283,7 @@ impl Guard {
     /// Starts a probe, which checks that the ring was intact when the leases began. Returns whether the caller must
     /// send a message to the ring.
     pub fn probe_ring(&mut self, now: Time, local: &Local) -> bool {
-        has_leases(&self.grants, &self.quorum, now) && self.proof.begin_probe(local)
+        has_lease_majority(&self.grants, &self.quorum, now) && self.proof.begin_probe(local)
     }
 
     /// Returns the action that cancels votequorum's `wait_for_all`, or `None` if that would be unsafe.
@@ -372,7 +374,7 @@ impl Guard {
         let hold = if self.outbox.is_empty() {
             None
         } else {
-            self.polls.wait_for_count_ends_at()
+            self.polls.notification_deadline()
         };
         let leases = self.grants.iter().map(Grant::next_deadline);
         leases
@@ -384,14 +386,14 @@ impl Guard {
     /// Ends a server's grant if its lease has expired and no proof holds. Returns whether the grant, or the server's wait, has just ended.
     pub fn expire(&mut self, server: usize, now: Time, local: &Local) -> bool {
         self.proof
-            .expire(now, |at| has_leases(&self.grants, &self.quorum, at));
+            .expire(now, |at| has_lease_majority(&self.grants, &self.quorum, at));
         self.grants[server].expire(now, local, &self.proof)
     }
 
     /// Ends the grants on closed links that may be aliases of a server whose grant is being released. Returns those links.
     pub fn end_other_names(&mut self, quorum: &Quorum) -> Vec<usize> {
         let ended: Vec<usize> = (0..self.grants.len())
-            .filter(|server| self.is_other_name_of_released(*server, quorum))
+            .filter(|server| self.is_alias_of_released(*server, quorum))
             .collect();
         for server in &ended {
             self.grants[*server].release();
@@ -400,7 +402,7 @@ impl Guard {
     }
 
     /// A false negative is harmless here, because [`may_end_other_grant`](Self::may_end_other_grant) then delays the release.
-    fn is_other_name_of_released(&self, server: usize, quorum: &Quorum) -> bool {
+    fn is_alias_of_released(&self, server: usize, quorum: &Quorum) -> bool {
         let grant = &self.grants[server];
         let mut released = self
             .releasing
@@ -426,7 +428,7 @@ impl Guard {
                 // If a withdrawal has failed, votequorum still has the vote even though the grant has ended.
                 && (grant.may_be_held() || self.polls.has_failed())
                 && !self.quorum.are_different_servers(server, released)
-                && !grant.has_outlived_accept_of(&self.grants[released])
+                && !grant.was_renewed_after_handshake_of(&self.grants[released])
         })
     }
 
@@ -445,7 +447,7 @@ impl Guard {
             self.end_force();
         }
         self.polls.expire(now);
-        self.update_cover(local);
+        self.update_poll_coverage(local);
     }
 
     /// Finishes an event by deciding on the poll, and returns it with the queued messages that are now safe to send.
@@ -474,32 +476,49 @@ impl Guard {
         self.releasing.clear();
         Settlement {
             poll,
-            confirmations: self.let_messages_go(local, quorum),
+            confirmations: self.flush_outbox(local, quorum),
         }
     }
 
+    /// Whether the node must withdraw the vote now, even though the policy has not asked for it.
+    ///
+    /// The answer depends on the state in which the last poll has left votequorum. The first case that matches applies.
     fn must_withdraw(&self, now: Time, local: &Local, quorum: &Quorum) -> bool {
+        // This daemon has not polled yet, so corosync is not waiting for it. However, votequorum may still hold the vote of a killed
+        // predecessor, which has to be withdrawn before the node releases a grant (rule 4).
         if self.polls.last().is_none() {
-            // votequorum may still count the vote of a killed daemon. It does not wait for a daemon that has never polled.
-            self.is_releasing()
-        } else if self.polls.is_due() {
-            // corosync claims the quorum of the old ring until the node polls in the new one.
-            local.is_quorum_at_stake() && !quorum.suffice(|server| self.keeps_waiting(server))
-        } else if self.polls.is_withdrawn() {
-            self.polls.may_be_restored()
-        } else if self.is_forced(now, local) {
-            false
-        } else {
-            let may_poll = self.polls.retry_at().is_none() || self.is_releasing();
-            may_poll && (local.withholds_vote() || !self.is_covered(quorum))
+            return self.is_releasing();
         }
+
+        // A new ring is forming, and the node claims its old quorum until it polls. If the new ring needs the vote, that claim
+        // is only safe while a majority of the servers withholds the vote from other partitions (rule 3).
+        if self.polls.is_due() {
+            let is_majority_waiting = quorum.suffice(|server| self.keeps_waiting(server));
+            return local.is_quorum_at_stake() && !is_majority_waiting;
+        }
+
+        // The vote is already withdrawn. Withdraw it again if a delayed corosync message has restored it (rule 2).
+        if self.polls.is_withdrawn() {
+            return self.polls.may_be_restored();
+        }
+
+        // From here on, votequorum may hold the vote, because the last poll either cast it or failed. A forced vote needs no grants.
+        if self.is_forced(now, local) {
+            return false;
+        }
+
+        // Any other vote must be withdrawn once it is no longer valid (rule 2). If corosync was too busy for the last poll,
+        // wait until the retry is due, unless a release depends on the withdrawal.
+        let is_vote_invalid = local.withholds_vote() || !self.is_covered(quorum);
+        let may_poll_now = self.polls.retry_at().is_none() || self.is_releasing();
+        is_vote_invalid && may_poll_now
     }
 
     /// Whether a server will still be waiting for this node after the current event. It will not if a held confirmation is about to be sent
     /// because the wait for the quorum notification has timed out.
     fn keeps_waiting(&self, server: usize) -> bool {
         let is_confirming = self.outbox.unconfirmed().any(|to| to == server);
-        self.grants[server].waits() && (!is_confirming || self.polls.may_wait_for_count())
+        self.grants[server].waits() && (!is_confirming || self.polls.may_await_notification())
     }
 
     fn poll(&mut self, vote: Vote, now: Time, local: &Local) -> Permit {
@@ -514,10 +533,10 @@ impl Guard {
             grant.set_covers_poll(false);
             if forms_without_vote && grant.waits() && !grant.is_held() {
                 // Without a grant, the server only waits for a node that it knows to be quorate, and it may never learn that of this ring.
-                grant.stop_relying();
+                grant.mark_released();
             }
         }
-        self.update_cover(local);
+        self.update_poll_coverage(local);
         let cast = Action::Cast {
             ring: local.membership.ring(),
             vote: vote == Vote::Ack,
@@ -527,7 +546,7 @@ impl Guard {
 
     /// Marks the grants that last until votequorum times out the last poll. A grant stays marked even if its heartbeat is shortened later,
     /// because the server remembers the longer lease.
-    fn update_cover(&mut self, local: &Local) {
+    fn update_poll_coverage(&mut self, local: &Local) {
         for server in 0..self.grants.len() {
             let covers_poll = self.polls.cast_at().is_some_and(|at| {
                 self.grants[server].covers_poll() || self.allows_poll(server, at, local)
@@ -536,11 +555,13 @@ impl Guard {
         }
     }
 
-    fn let_messages_go(&mut self, local: &Local, quorum: &Quorum) -> Vec<Permit> {
+    /// Returns the queued messages that are now safe to send (rule 4). Every message waits until votequorum has accepted the last
+    /// poll. A NACK confirmation also waits for the quorum notification, and while it could end another link's grant.
+    fn flush_outbox(&mut self, local: &Local, quorum: &Quorum) -> Vec<Permit> {
         // A joining node has never cast the vote.
         let is_vote_known = local.is_joining || self.polls.is_vote_known();
-        let awaits_count = !local.is_joining
-            && self.polls.may_wait_for_count()
+        let awaits_notification = !local.is_joining
+            && self.polls.may_await_notification()
             && local.claims_quorum_by_vote()
             && !quorum.suffice(|server| self.grants[server].is_held());
         let awaiting_other_link: Vec<usize> = self
@@ -548,22 +569,22 @@ impl Guard {
             .unconfirmed()
             .filter(|server| self.may_end_other_grant(*server))
             .collect();
-        self.outbox.let_go(|server, message| {
+        self.outbox.take_ready(|server, message| {
             if !is_vote_known || !is_confirmation(message) {
                 return is_vote_known;
             }
             // Do not keep a C server waiting. It would mistake a late confirmation for that of its next ACK, and never send the ACK.
-            let may_go = (!awaits_count || !self.grants[server].has_leases())
+            let may_send = (!awaits_notification || !self.grants[server].has_leases())
                 && !awaiting_other_link.contains(&server);
-            if may_go {
+            if may_send {
                 self.grants[server].release();
             }
-            may_go
+            may_send
         })
     }
 }
 
 /// Whether a majority of the servers has granted leases that expire later than `at`.
-fn has_leases(grants: &[Grant], quorum: &Quorum, at: Time) -> bool {
+fn has_lease_majority(grants: &[Grant], quorum: &Quorum, at: Time) -> bool {
     quorum.suffice(|server| grants[server].is_leased_beyond(at))
 }

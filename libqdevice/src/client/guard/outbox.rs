@@ -9,7 +9,7 @@ use crate::wire::Message;
 pub(super) struct Outbox {
     held: Vec<(usize, Message)>,
     /// Messages handed to the daemon after the last event. They are kept because the daemon discards them if the poll fails.
-    let_go: Vec<(usize, Message)>,
+    in_flight: Vec<(usize, Message)>,
 }
 
 impl Outbox {
@@ -33,13 +33,13 @@ impl Outbox {
     }
 
     /// Puts the last event's messages back in the queue after its poll has failed.
-    pub(super) fn hold_again(&mut self) {
-        self.held.append(&mut self.let_go);
+    pub(super) fn requeue(&mut self) {
+        self.held.append(&mut self.in_flight);
     }
 
     pub(super) fn forget(&mut self, server: usize) {
         self.held.retain(|(to, _)| *to != server);
-        self.let_go.retain(|(to, _)| *to != server);
+        self.in_flight.retain(|(to, _)| *to != server);
     }
 
     pub(super) fn forget_confirmation(&mut self, server: usize) {
@@ -48,14 +48,14 @@ impl Outbox {
     }
 
     /// Removes and returns the queued messages for which `may_send` returns true.
-    pub(super) fn let_go(
+    pub(super) fn take_ready(
         &mut self,
-        mut may_go: impl FnMut(usize, &Message) -> bool,
+        mut may_send: impl FnMut(usize, &Message) -> bool,
     ) -> Vec<Permit> {
-        (self.let_go, self.held) = std::mem::take(&mut self.held)
+        (self.in_flight, self.held) = std::mem::take(&mut self.held)
             .into_iter()
-            .partition(|(server, message)| may_go(*server, message));
-        self.let_go
+            .partition(|(server, message)| may_send(*server, message));
+        self.in_flight
             .iter()
             .map(|(server, message)| Permit::new(*server, Action::Confirm(message.clone())))
             .collect()

@@ -9,7 +9,7 @@ pub struct Polls {
     /// Time of the last poll, and whether it cast the vote. `None` before the first poll.
     last: Option<(Time, bool)>,
     effect: Effect,
-    count: Count,
+    notification_wait: NotificationWait,
     /// Whether a notification since the last poll has reported a quorum that is only possible with the vote.
     has_counted_vote: bool,
     /// Whether votequorum rejected the last poll because it is in a newer ring, which it has not reported to the daemon yet.
@@ -30,14 +30,14 @@ enum Effect {
 
 /// Limit on how long a NACK confirmation is held back until votequorum reports the loss of quorum.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
-enum Count {
+enum NotificationWait {
     /// There is no limit in a formed ring. If the token is lost, the notification only arrives in the next ring.
     #[default]
-    Awaited,
+    Unlimited,
     /// A forming ring has a deadline. A member whose daemon is dead delays the notification for `sync_timeout`, and by then the winning
     /// partition would have lost its quorum too.
-    AwaitedUntil(Time),
-    GivenUp,
+    Until(Time),
+    TimedOut,
 }
 
 impl Polls {
@@ -88,14 +88,14 @@ impl Polls {
         }
     }
 
-    pub(super) fn may_wait_for_count(&self) -> bool {
-        self.count != Count::GivenUp
+    pub(super) fn may_await_notification(&self) -> bool {
+        self.notification_wait != NotificationWait::TimedOut
     }
 
-    pub(super) const fn wait_for_count_ends_at(&self) -> Option<Time> {
-        match self.count {
-            Count::AwaitedUntil(end) => Some(end),
-            Count::Awaited | Count::GivenUp => None,
+    pub(super) const fn notification_deadline(&self) -> Option<Time> {
+        match self.notification_wait {
+            NotificationWait::Until(end) => Some(end),
+            NotificationWait::Unlimited | NotificationWait::TimedOut => None,
         }
     }
 
@@ -113,14 +113,14 @@ impl Polls {
     pub(super) fn on_ring(&mut self, now: Time, local: &Local) {
         self.effect = Effect::Outdated;
         self.is_rejected = false;
-        if self.count == Count::Awaited {
+        if self.notification_wait == NotificationWait::Unlimited {
             let two_thirds = Millis(local.config.sync_timeout.0 / 3 * 2);
-            self.count = Count::AwaitedUntil(now.after(two_thirds));
+            self.notification_wait = NotificationWait::Until(now.after(two_thirds));
         }
     }
 
     pub(super) fn on_quorum(&mut self, local: &Local) {
-        self.count = Count::Awaited;
+        self.notification_wait = NotificationWait::Unlimited;
         if let (Effect::Outdated, Some((at, _))) = (self.effect, self.last) {
             // The ring has formed without a poll, which means that votequorum has timed out the device and dropped its vote.
             self.record(at, Vote::Nack);
@@ -137,8 +137,8 @@ impl Polls {
         if let Effect::Failed { retry_at } = &mut self.effect {
             retry_at.take_if(|at| *at <= now);
         }
-        if self.wait_for_count_ends_at().is_some_and(|end| end <= now) {
-            self.count = Count::GivenUp;
+        if self.notification_deadline().is_some_and(|end| end <= now) {
+            self.notification_wait = NotificationWait::TimedOut;
         }
     }
 }

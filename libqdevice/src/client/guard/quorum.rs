@@ -8,7 +8,7 @@
 pub struct Quorum {
     sets: Vec<Set>,
     /// Pairs of links that are known to lead to the same server.
-    other_names: Vec<(usize, usize)>,
+    aliases: Vec<(usize, usize)>,
 }
 
 /// The arbiters of one set, as indexes of links. `None` if no link leads to the arbiter.
@@ -16,7 +16,7 @@ type Set = Vec<Option<usize>>;
 
 impl Quorum {
     /// Creates a quorum from these sets, ignoring duplicate links within a set.
-    pub fn new(mut sets: Vec<Set>, other_names: Vec<(usize, usize)>) -> Self {
+    pub fn new(mut sets: Vec<Set>, aliases: Vec<(usize, usize)>) -> Self {
         for set in &mut sets {
             for index in 0..set.len() {
                 if set[..index].contains(&set[index]) {
@@ -24,7 +24,7 @@ impl Quorum {
                 }
             }
         }
-        Self { sets, other_names }
+        Self { sets, aliases }
     }
 
     /// Whether the servers that satisfy `matches` form a majority of every set.
@@ -53,8 +53,8 @@ impl Quorum {
     }
 
     /// Returns pairs of an alias link and the link that is actually connected to the same server.
-    pub(super) fn other_names(&self) -> &[(usize, usize)] {
-        &self.other_names
+    pub(super) fn aliases(&self) -> &[(usize, usize)] {
+        &self.aliases
     }
 
     /// Whether two links belong to the same set and are not known to be aliases of one server.
@@ -63,6 +63,6 @@ impl Quorum {
     }
 
     pub(super) fn are_one_server(&self, first: usize, second: usize) -> bool {
-        self.other_names.contains(&(first, second)) || self.other_names.contains(&(second, first))
+        self.aliases.contains(&(first, second)) || self.aliases.contains(&(second, first))
     }
 }

@@ -147,7 +147,7 @@ impl Parts {
                 };
                 agreeing.on_relay(&relay, &mut self.servers, &mut turn.of(server));
                 if relay.take_over {
-                    self.take_over.order_for_agreement(agreeing, turn);
+                    self.take_over.schedule_for_agreement(agreeing, turn);
                 }
             }
             News::Echo => {
@@ -197,9 +197,9 @@ impl Parts {
     }
 
     pub(super) fn order_take_over(&mut self, turn: &mut Turn<'_>) {
-        self.take_over.order_for_links(&self.servers, turn);
+        self.take_over.schedule_for_links(&self.servers, turn);
         if let Some(agreeing) = &mut self.agreeing {
-            self.take_over.order_for_agreement(agreeing, turn);
+            self.take_over.schedule_for_agreement(agreeing, turn);
         }
     }
 
@@ -235,7 +235,7 @@ impl Parts {
 
     /// Advances the agreement and any takeover, and updates the links to match.
     pub(super) fn update_arbiters(&mut self, turn: &mut Turn<'_>) {
-        self.servers.rest_other_names(turn);
+        self.servers.suspend_aliases(turn);
         if self.servers.end().is_some() {
             return;
         }

@@ -316,13 +316,13 @@ impl Guard {
             return;
         };
         let kept = recovery.kept.as_ref();
-        let mut suspects = BTreeSet::new();
+        let mut possible_holders = BTreeSet::new();
         if kept.is_none() || winner.is_some() && winner != kept {
-            suspects.extend(view.members().flat_map(|(_, member)| member.config.ids()));
+            possible_holders.extend(view.members().flat_map(|(_, member)| member.config.ids()));
         }
         self.holders
-            .retain(|node, holder| !holder.grant.is_unknown() || suspects.contains(node));
-        recovery.assume(&suspects, &Grant::default(), &mut self.holders);
+            .retain(|node, holder| !holder.grant.is_unknown() || possible_holders.contains(node));
+        recovery.assume(&possible_holders, &Grant::default(), &mut self.holders);
     }
 
     /// Concludes from the first report of a kept vote that the earlier server process had granted the vote to the ring `kept`.

@@ -84,7 +84,7 @@ impl CmapThread {
     ) -> Result<R, CsError> {
         let mut reply = self.thread.submit(job);
         for _ in 0..REPLACEMENTS {
-            if let Ok(result) = timeout(PATIENCE, reply.wait()).await {
+            if let Ok(result) = timeout(REPLY_TIMEOUT, reply.wait()).await {
                 return result;
             }
             if let Some(next) = self.successor().await {
@@ -99,14 +99,14 @@ impl CmapThread {
     /// Starts and connects a replacement thread. Returns `None` if that is not possible.
     async fn successor(&self) -> Option<Self> {
         let mut next = Self::start(self.events.clone()?).ok()?;
-        timeout(PATIENCE, next.connect()).await.ok()?.ok()?;
+        timeout(REPLY_TIMEOUT, next.connect()).await.ok()?.ok()?;
         next.known.clone_from(&self.known);
         Some(next)
     }
 }
 
 /// Time after which a connection is considered blocked. corosync usually answers within milliseconds.
-const PATIENCE: Duration = Duration::from_secs(1);
+const REPLY_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Maximum number of replacement threads. A few are enough, because only another membership change can block a new connection.
 const REPLACEMENTS: u32 = 3;

@@ -125,7 +125,7 @@ impl Corosync for Library {
     }
 
     async fn end_old_vote(&mut self) -> Result<(), RegisterFault> {
-        let renew = async || self.votequorum.run(VotequorumClient::register_anew).await?;
+        let renew = async || self.votequorum.run(VotequorumClient::reregister).await?;
         retry(self.retries, renew, |error| *error == CsError::TRY_AGAIN)
             .await
             .map_err(RegisterFault::Register)

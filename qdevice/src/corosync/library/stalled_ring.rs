@@ -68,7 +68,7 @@ impl RingProgress {
         let had_no_effect = is_rejected || !self.is_complete && !poll.vote;
         match self.device {
             _ if !had_no_effect => self.device = Device::Registered,
-            Device::DelayedSince(since) => return since.after(PATIENCE) <= now,
+            Device::DelayedSince(since) => return since.after(STALL_TIMEOUT) <= now,
             Device::Stalled => return true,
             Device::Registered | Device::Unregistered => self.device = Device::DelayedSince(now),
         }
@@ -129,7 +129,7 @@ pub(super) fn may_unregister(info: &Info, poll: Poll) -> bool {
 }
 
 /// Time after which the ring of a single node counts as stalled. It normally completes within milliseconds of the poll.
-const PATIENCE: Millis = Millis(2_000);
+const STALL_TIMEOUT: Millis = Millis(2_000);
 
 #[cfg(test)]
 mod tests {

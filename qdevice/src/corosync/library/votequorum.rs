@@ -126,7 +126,7 @@ impl VotequorumClient {
     }
 
     /// Unregisters the device and registers it again, which clears its vote and its "alive" flag.
-    pub(super) fn register_anew(&mut self) -> Result<(), CsError> {
+    pub(super) fn reregister(&mut self) -> Result<(), CsError> {
         self.unregister()?;
         self.register(self.name.clone())
     }

@@ -23,8 +23,8 @@ fn filled() -> Outbox {
     outbox
 }
 
-fn let_go(outbox: &mut Outbox) -> Vec<(usize, Message)> {
-    let permits = outbox.let_go(|_, _| true).into_iter();
+fn take_ready(outbox: &mut Outbox) -> Vec<(usize, Message)> {
+    let permits = outbox.take_ready(|_, _| true).into_iter();
     permits
         .map(|permit| {
             let (server, Action::Confirm(message)) = permit.into_action() else {
@@ -41,7 +41,7 @@ fn message_replaces_its_kind_for_one_server() {
     outbox.hold(0, confirmation(2));
     outbox.forget_confirmation(1);
     assert_eq!(
-        let_go(&mut outbox),
+        take_ready(&mut outbox),
         [(0, relay()), (1, relay()), (0, confirmation(2))]
     );
 }
@@ -51,13 +51,13 @@ fn closed_connection_gets_no_message() {
     let of_second = [(1, confirmation(1)), (1, relay())];
     let mut held = filled();
     held.forget(0);
-    assert_eq!(let_go(&mut held), of_second);
+    assert_eq!(take_ready(&mut held), of_second);
 
     let mut failed = filled();
-    let_go(&mut failed);
+    take_ready(&mut failed);
     failed.forget(0);
-    failed.hold_again();
-    assert_eq!(let_go(&mut failed), of_second);
+    failed.requeue();
+    assert_eq!(take_ready(&mut failed), of_second);
 }
 
 #[test]
