@@ -9,12 +9,8 @@ const DIFFERENCES: &str = include_str!("../../differences.md");
 
 #[test]
 fn document_has_results_and_bounds() {
-    // The simulator does not model how totem handles a partial partition.
-    let (simulated, _) = SPLIT_BRAIN
-        .split_once("## When only some links fail")
-        .unwrap();
     // The second cell of a row has the results, and the last one the name.
-    let mut documented: Vec<(&str, String)> = simulated
+    let mut documented: Vec<(&str, String)> = SPLIT_BRAIN
         .lines()
         .filter(|line| line.starts_with("| ") && !line.ends_with("| Name |"))
         .map(|line| {
