@@ -93,7 +93,7 @@ pub(crate) enum Ended {
     Failed,
 }
 
-/// Event the hub waits for.
+/// An event that wakes the main loop.
 enum Wakeup {
     /// A signal has arrived, and the clean stop has yet to be recorded.
     Stopping,
@@ -102,14 +102,14 @@ enum Wakeup {
     Corosync(CorosyncEvent),
     Resolved(CmapSnapshot),
     Ipc(IpcEvent),
-    /// A command that has given an order has ended. The node gets this event.
+    /// The tool that requested a takeover or a forced vote has disconnected, so the node must be told with this event.
     OrderEnded(Event),
     Link(usize, FromLink),
     Keys(Connector),
     Request(Incoming<HubRequest>),
     /// The heuristics have finished; `None` if their thread has ended.
     HeuristicsDone(Option<RunReport>),
-    /// The agreement was stored, or that has failed.
+    /// An attempt to store the agreement has finished. The value is true if it succeeded.
     AgreementStored(bool),
     Mail(Delivery),
 }
@@ -206,7 +206,7 @@ impl<C: Corosync> Hub<'_, C> {
                 None => std::future::pending().await,
             }
         };
-        // Not a timer of the runtime: it would wake the process more often than needed.
+        // We use our own timer, because those of the runtime would wake the process more often than needed.
         let deadlines = [
             self.node.next_deadline(),
             self.watchdog.next(),
@@ -445,8 +445,8 @@ fn discard_link_events(failures: &mut VecDeque<(usize, Event)>, server: usize) {
     failures.retain(|(other, event)| *other != server || !matches!(event, Event::Link(_)));
 }
 
-/// Maximum time from the decision to cast a vote until the vote is cast, in milliseconds. After a
-/// lease has ended, the server waits at least this long before it gives the vote to other nodes.
+/// Maximum time from the decision to cast a vote until the poll, in milliseconds. The lease inequality in docs/design/safety.md
+/// allows 6 % of `timeout` for this delay and corosync's own, which is 600 ms by default.
 const MAX_CAST_DELAY: u64 = 250;
 
 /// Waits for a reply of corosync. After a shutdown request, it waits only for a limited time.

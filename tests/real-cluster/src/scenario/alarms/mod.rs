@@ -5,8 +5,9 @@
 mod operation;
 mod site;
 
+use super::administrator::enrol_two_nodes;
 use super::{Outcome, Scenario, Stage, only_ours};
-use crate::conf::{Conf, Device};
+use crate::conf::{Conf, Device, Tls};
 use anyhow::{Result, ensure};
 use site::{ARBITER, HOSTS, N1, N2, Site, pause};
 use std::path::Path;
@@ -46,7 +47,8 @@ pub(super) fn scenarios() -> Vec<Scenario> {
             operation::reboots,
         )
         .by_name_only(),
-        scenario(
+        scenario_with(
+            Tls::Required,
             "alarms-revoked",
             "the certificate of the cluster is revoked",
             operation::revocation,
@@ -96,12 +98,30 @@ fn scenario(
     about: &'static str,
     act: fn(&mut Site<'_>) -> Result<()>,
 ) -> Scenario {
+    scenario_with(Tls::Off, name, about, act)
+}
+
+fn scenario_with(
+    tls: Tls,
+    name: &'static str,
+    about: &'static str,
+    act: fn(&mut Site<'_>) -> Result<()>,
+) -> Scenario {
     let play = move |stage: &Stage<'_>| -> Result<Outcome> {
         let conf = Conf {
             token: Duration::from_secs(3),
-            ..Conf::of_nodes(2, Device::with_default_times())
+            ..Conf::of_nodes(
+                2,
+                Device {
+                    tls,
+                    ..Device::with_default_times()
+                },
+            )
         };
         stage.with_cluster(conf, |cluster, _| {
+            if tls != Tls::Off {
+                enrol_two_nodes(cluster)?;
+            }
             let mut site = Site::boot(cluster)?;
             let result = act(&mut site);
             if let Some(directory) = std::env::var_os("MAILBOXES") {

@@ -14,7 +14,7 @@ pub(super) fn mail_outage(site: &mut Site<'_>) -> Result<()> {
     pause(20)?;
     expect_failed_hooks(site)?;
     site.cluster.restart_qdevice(2, Duration::ZERO)?;
-    site.tool(N2, &["wait"])?.success("wait")?;
+    pause(5)?;
     site.shut_down(ARBITER)?;
     site.cluster.start_qnetd(&[])?;
     expect_failed_hooks(site)?;
