@@ -74,6 +74,8 @@ impl<'a> Site<'a> {
     }
 
     pub(super) fn shut_down(&mut self, place: Place) -> Result<()> {
+        // A daemon that stops before its hook has exited sends that mail again after the restart.
+        pause(2)?;
         if let Place::Node(id) = place {
             return self.cluster.stop_node(id);
         }
