@@ -102,7 +102,7 @@ enum Wakeup {
     Corosync(CorosyncEvent),
     Resolved(CmapSnapshot),
     Ipc(IpcEvent),
-    /// The tool that requested a takeover or a forced vote has disconnected, so the node must be told with this event.
+    /// The tool that requested a takeover or a forced vote has disconnected. This event cancels its request.
     OrderEnded(Event),
     Link(usize, FromLink),
     Keys(Connector),

@@ -105,7 +105,7 @@ impl Watched {
                 self.departed.shrink_to_fit();
             }
             (EventKind::NodeDisconnected { .. }, Some(node)) => {
-                self.note_departure(now, node, event)
+                self.note_departure(now, node, event);
             }
             _ => {}
         }

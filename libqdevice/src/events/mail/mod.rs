@@ -1,4 +1,4 @@
-//! Decides what the recipient of mail still needs to be told, and when. Hooks and D-Bus get their events regardless.
+//! Decides which news is mailed, and when. Hooks and D-Bus get their events regardless.
 //!
 //! ```text
 //! message     an event as it waits for its mail

@@ -32,10 +32,6 @@ pub(super) enum Raises {
 }
 
 /// The most urgent rule comes first.
-#[expect(
-    clippy::redundant_closure_for_method_calls,
-    reason = "the path of a method is tied to one lifetime of `Case`"
-)]
 pub(super) const RULES: &[Rule] = &[
     Rule {
         state: HealthState::Forced,
@@ -157,7 +153,7 @@ pub(super) const RULES: &[Rule] = &[
         state: HealthState::HeuristicsFail,
         severity: |case| warning_if(case.report.heuristics.latest == Heuristics::Fail),
         raises: Raises::Nothing,
-        words: |case| case.heuristics_fail(),
+        words: |_| Case::heuristics_fail(),
     },
     Rule {
         state: HealthState::RestartCorosync,

@@ -224,7 +224,7 @@ impl Case<'_> {
         self.lost(Code::ArbiterMissing, is_missing)
     }
 
-    pub(super) fn heuristics_fail(&self) -> Words {
+    pub(super) fn heuristics_fail() -> Words {
         Words::new(
             Code::HeuristicsFail,
             "The heuristics are failing on this node. In a split, a half whose nodes pass them would get the vote instead",

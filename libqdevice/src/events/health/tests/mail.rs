@@ -231,7 +231,7 @@ fn lost_clusters_share_their_mails() {
 }
 
 #[test]
-fn slow_flapping_is_paced_but_hides_no_quorum_loss() {
+fn paced_flapping_hides_no_quorum_loss() {
     let mut world = World::healthy();
     for _ in 0..20 {
         world.flap(&[N2], 35, 175);
@@ -289,7 +289,7 @@ fn certificate_warning_is_paced_like_a_reminder() {
 }
 
 #[test]
-fn rejection_is_reported_only_with_a_missing_node() {
+fn rejection_needs_a_missing_node() {
     let reject = |world: &mut World, times| {
         for _ in 0..times {
             world.note(
