@@ -65,19 +65,47 @@ fn assert_same_on_new_hosts(pick: Pick, calls: &[&[&str]]) {
 }
 
 #[test]
+fn usage_keeps_synopsis_and_exit_status() {
+    let (Some(theirs), Some(ours)) = (Host::with_scripts(), Host::with_scripts()) else {
+        return;
+    };
+    let synopsis = |result: RunResult| {
+        // Older scripts lack these two options.
+        let out = result.out.replace(" [-S ssh_command] [-C scp_command]", "");
+        (
+            result.exit,
+            out.lines().next().map(str::to_owned),
+            result.err,
+        )
+    };
+    let calls: [(Pick, &[&str]); 10] = [
+        (server, &[]),
+        (server, &["-h"]),
+        (server, &["-h", "-x"]),
+        (server, &["-hx"]),
+        (server, &["-G"]),
+        (server, &["-n", "c"]),
+        (server, &["operand", "-i"]),
+        (server, &["-c", "-h"]),
+        (node, &[]),
+        (node, &["-h"]),
+    ];
+    for (pick, args) in calls {
+        let expected = theirs.run(pick(SCRIPTS), args);
+        let result = ours.run(pick(OURS), args);
+        assert!(result.out.contains("--help"), "{args:?}: {result:?}");
+        assert_eq!(synopsis(result), synopsis(expected), "{args:?}");
+        assert_same_files(&theirs, &ours, args);
+    }
+}
+
+#[test]
 fn server_usage_errors_match_script() {
     assert_same_on_new_hosts(
         server,
         &[
-            &[],
-            &["-h"],
-            &["-h", "-x"],
-            &["-hx"],
             &["-xh"],
             &["-x", "-h"],
-            &["-G"],
-            &["-n", "c"],
-            &["operand", "-i"],
             &["-c"],
             &["-i", "-n"],
             &["-s"],
@@ -88,7 +116,6 @@ fn server_usage_errors_match_script() {
             &["-s", "-c", GARBAGE, "-n", "c"],
             &["-is", "-c", GARBAGE],
             &["-sc", ABSENT],
-            &["-c", "-h"],
         ],
     );
 }
