@@ -66,6 +66,7 @@ from_clone() {
     check "the clone has no new file" on node1 'cd /root/give/corosync-qdevice && ! git status --porcelain | grep .'
     check "the package has the licences of its crates" on server 'cd /usr/share/doc/corosync-qnetd && grep "^| tokio " THIRD-PARTY.md &&
         grep "^Files: vendor/tokio" copyright'
+    check "the package credits the C version" on server 'grep "Copyright (c) .* Red Hat" /usr/share/doc/corosync-qnetd/copyright'
     for name in server node2; do
         check "$name: apt offers the C packages, and an upgrade keeps ours" online $name 'apt-get update && apt-get -y full-upgrade &&
             apt-cache madison corosync-qnetd | grep " 3\." && dpkg-query -W "corosync-q*" | grep "	4\."'
