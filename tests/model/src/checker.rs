@@ -98,7 +98,7 @@ pub fn search<S: System>(system: &S, limit: usize) -> Search {
 /// Returns a 128-bit hash, so that different states practically never have the same one.
 ///
 /// The chance of a collision among a hundred million states is below 10^-20.
-fn fingerprint(state: &impl Hash) -> u128 {
+pub(crate) fn fingerprint(state: &impl Hash) -> u128 {
     let mut bytes = Bytes(Vec::with_capacity(16 * 1024));
     state.hash(&mut bytes);
     let half = |salt: u64| {

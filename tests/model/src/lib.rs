@@ -2,7 +2,9 @@
 //!
 //! The module `small` checks the real cores of client and server, which implement `Clone` and `Hash` for
 //! this purpose. Clock drift, slow messages and the C programs are tested only in the simulator.
+//! The module [`agreement`] checks how three nodes change their arbiters.
 
+pub mod agreement;
 mod checker;
 mod drive;
 pub mod guards;

@@ -2,7 +2,7 @@
 
 use clap::Parser;
 use libqdevice::base::{Algorithm, Handover};
-use model::{Small, killed, search, worlds};
+use model::{Search, Small, agreement, killed, search, worlds};
 use std::collections::BTreeSet;
 use std::process::ExitCode;
 use std::time::Instant;
@@ -21,10 +21,12 @@ struct Arguments {
 #[expect(clippy::disallowed_methods, reason = "prints the duration")]
 fn main() -> ExitCode {
     let Arguments { limit, part } = Arguments::parse();
+    let agreements = agreement::QUICK.iter().chain(agreement::LONG);
     let names: BTreeSet<&str> = Algorithm::ALL
         .into_iter()
         .flat_map(worlds)
         .map(|small| small.name)
+        .chain(agreements.clone().map(|bounds| bounds.name))
         .collect();
     if !names.iter().any(|name| name.contains(&part)) {
         eprintln!("No cluster has '{part}' in its name. Fix: use a part of one of these names:");
@@ -41,23 +43,13 @@ fn main() -> ExitCode {
             let begun = Instant::now();
             let search = search(&size, limit);
             total += search.states;
-            sound &= search.complete;
-            println!(
-                "{:<18} {name}: {} states, {} steps, {} ends, depth {}, {:.1} s{}",
-                algorithm.title(),
-                search.states,
-                search.steps,
-                search.ends,
-                search.depth,
-                begun.elapsed().as_secs_f32(),
-                if search.complete { "" } else { ", incomplete" }
-            );
-            if let Some((how, path)) = search.counterexample {
-                sound = false;
-                println!("  {how}\n    {}", path.join("\n    "));
-            }
+            sound &= report(&format!("{:<18} {name}", algorithm.title()), &search, begun);
         }
         println!("{:<18} {total} states in total", algorithm.title());
+    }
+    for bounds in agreements.filter(|bounds| bounds.name.contains(&part)) {
+        let begun = Instant::now();
+        sound &= report(bounds.name, &bounds.search(limit), begun);
     }
     show_c_handover(limit);
     if sound {
@@ -65,6 +57,23 @@ fn main() -> ExitCode {
     } else {
         ExitCode::FAILURE
     }
+}
+
+/// Prints the result of a search. Returns whether it is complete and has found no broken rule.
+fn report(name: &str, search: &Search, begun: Instant) -> bool {
+    println!(
+        "{name}: {} states, {} steps, {} ends, depth {}, {:.1} s{}",
+        search.states,
+        search.steps,
+        search.ends,
+        search.depth,
+        begun.elapsed().as_secs_f32(),
+        if search.complete { "" } else { ", incomplete" }
+    );
+    if let Some((how, path)) = &search.counterexample {
+        println!("  {how}\n    {}", path.join("\n    "));
+    }
+    search.complete && search.counterexample.is_none()
 }
 
 /// Prints how `vote_handover=c` leads to split brain.

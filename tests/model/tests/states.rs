@@ -1,7 +1,7 @@
 //! Checks the smallest clusters. `cargo run --profile campaign -p model` checks all of them.
 
 use libqdevice::base::{Algorithm, Handover};
-use model::{killed, search, worlds};
+use model::{agreement, killed, search, worlds};
 use std::process::Command;
 
 const LIMIT: usize = 2_000_000;
@@ -17,6 +17,16 @@ fn smallest_clusters_keep_every_rule() {
             assert_eq!(search.counterexample, None, "{algorithm:?}, {}", small.name);
             assert!(search.complete, "{algorithm:?}, {}", small.name);
         }
+    }
+}
+
+#[test]
+fn three_nodes_change_arbiters_safely() {
+    for bounds in agreement::QUICK {
+        let search = bounds.search(LIMIT);
+        println!("{}: {} states", bounds.name, search.states);
+        assert_eq!(search.counterexample, None, "{}", bounds.name);
+        assert!(search.complete, "{}", bounds.name);
     }
 }
 
