@@ -3,7 +3,7 @@
 #
 # The world with the seed in the patch must break a rule, and be correct without the patch. A failed assertion does
 # not count, because it may have come with the fix. The check of all small corosync.conf files
-# must find a fault whose name begins with "advice", and the model checker one whose name begins with "model".
+# must find a fault whose name begins with "advice", and the model checker one whose name begins with "model" or "agreement".
 # shellcheck disable=SC2317 # The searches are called through a variable.
 set -eu
 unset CDPATH
@@ -30,6 +30,10 @@ search_states() {
     cargo test -p model --test guards after_server_crash 2>&1 | grep -o -m 1 -E 'Two (partitions serve|rings are quorate)[^"]*'
 }
 
+search_agreements() {
+    cargo test -p model --test states change_arbiters 2>&1 | grep -o -m 1 'Disjoint majorities[^"]*'
+}
+
 rm -rf "$work/tree"
 mkdir -p "$work/tree"
 # Files get the present time, because cargo would otherwise keep what it has built from a patched one.
@@ -45,6 +49,7 @@ for name; do
     patch --quiet --fuzz=0 -p1 <"$here/$name.patch"
     case $name in
     advice*) search=search_files ;;
+    agreement*) search=search_agreements ;;
     model*) search=search_states ;;
     *) search=search_worlds ;;
     esac
