@@ -8,7 +8,8 @@
 //!   therefore always have a set in common.
 //! - A node stores only one agreement per step, so it does not matter which node takes a step first, or whether several do so at once.
 //!
-//! An administrator can order a takeover, which starts a new sequence of steps. Other nodes adopt it as soon as they learn of it.
+//! An administrator can order a takeover, which starts a new sequence of steps. Other nodes adopt it when they learn of it,
+//! unless it looks obsolete to them (see `Consensus::is_obsolete`).
 //!
 //! Before the first agreement, or while any node does not support the protocol, each node uses the arbiters in its own corosync.conf. If
 //! these turn out to be different servers, the first agreement takes the list of the node with the lowest id.
