@@ -54,6 +54,9 @@ pub struct Alarm {
     /// The most serious open problem in a few words.
     #[serde(skip)]
     pub(super) headline: Option<String>,
+    /// Each open problem in a few words, in the same order as `open`.
+    #[serde(skip)]
+    pub(super) names: Vec<String>,
 }
 
 /// Kind of an event. The names in JSON are those of [`EventKind::name`].

@@ -114,7 +114,8 @@ impl fmt::Display for Event {
 }
 
 const UNPLANNED_RESTART: &str = "This daemon has started again, but had not recorded a clean stop. Its host may have lost power or \
-    been fenced, or the daemon may have failed. Look for the cause in the logs, and check your services";
+    been fenced, the daemon or corosync may have exited unexpectedly, or the disk may be full or read-only. Look for the cause in the \
+    logs, and check your services";
 
 /// Returns what a level says about the cluster. A host without quorum or without nodes cannot know whether it serves elsewhere.
 fn level_text(word: &str) -> String {

@@ -49,8 +49,7 @@ impl ClusterView<'_> {
         let lacks_node = self
             .report
             .is_none_or(|report| !report.missing().is_empty());
-        if lacks_node && (self.rejection.is_some() || tracker.is_ongoing(&Problem::ClientRejected))
-        {
+        if lacks_node && self.rejection.is_some() {
             problems.push((Problem::ClientRejected, Urgency::Routine));
         }
         problems
@@ -65,7 +64,9 @@ impl ClusterView<'_> {
         // Without a connected node, the server cannot see the end of any other problem.
         let hidden = tracker
             .ongoing()
-            .filter(|problem| problem.level() != HealthLevel::Gone)
+            .filter(|problem| {
+                problem.level() != HealthLevel::Gone && **problem != Problem::ClientRejected
+            })
             .map(|problem| {
                 let urgency = if problem.is_planned() {
                     Urgency::Orderly
@@ -266,7 +267,7 @@ impl Wording for ClusterView<'_> {
         let is_removed = |node| self.nodes().all(|one| one.id != node);
         match problem {
             _ if problem.node().is_some_and(is_removed) => is("no longer configured"),
-            Problem::ClientRejected => is("accepting all nodes again"),
+            Problem::ClientRejected => is("no longer rejecting connections"),
             Problem::ClusterLost | Problem::ClusterStopped => {
                 is("in contact with the cluster again")
             }

@@ -206,7 +206,7 @@ impl ClusterHealth {
             if self
                 .clusters
                 .get_mut(name)
-                .is_some_and(|watched| watched.note_rejection(event))
+                .is_some_and(|watched| watched.note_rejection(now, event))
             {
                 self.schedule(name, now.after(DELAY));
             }
@@ -313,7 +313,7 @@ impl ClusterHealth {
                 is_since_start,
             });
         }
-        if let Some(at) = watched.tracker().next_deadline() {
+        if let Some(at) = watched.next_deadline() {
             watched.schedule(name, at, &mut self.checks);
         }
         event

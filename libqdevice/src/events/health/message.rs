@@ -117,7 +117,10 @@ pub(super) fn event(announcement: &Announcement, wording: &impl Wording) -> Even
     let (kind, summary, text) = if (old, new) == (HealthLevel::Starting, HealthLevel::Ok) {
         (EventKind::HealthReported, None, condition.text)
     } else {
-        let (summary, text) = describe(announcement, wording, condition);
+        let (mut summary, text) = describe(announcement, wording, condition);
+        if alarm.planned && matches!(announcement.raised[..], [(Problem::NoQuorum, _), ..]) {
+            summary.push_str(" after a clean shutdown");
+        }
         (EventKind::HealthChanged, Some(summary), text)
     };
     Event {
@@ -137,17 +140,29 @@ pub(super) fn event(announcement: &Announcement, wording: &impl Wording) -> Even
 fn alarm(announcement: &Announcement, wording: &impl Wording) -> Alarm {
     let mut open = [&announcement.raised[..], &announcement.unchanged].concat();
     open.sort_by(|(one, _), (other, _)| one.cmp(other));
-    let concerned = if open.is_empty() {
-        &announcement.cleared
-    } else {
-        &open
-    };
     Alarm {
-        planned: !concerned.is_empty() && concerned.iter().all(|(problem, _)| problem.is_planned()),
+        planned: is_planned(if open.is_empty() {
+            &announcement.cleared
+        } else {
+            &open
+        }),
+        names: open
+            .chunks(1)
+            .flat_map(|problem| alarms(problem, wording))
+            .map(|statement| statement.headline())
+            .collect(),
         level: announcement.level.new,
         headline: alarms(&open, wording).first().map(Statement::headline),
         open,
     }
+}
+
+/// Whether clean shutdowns explain these problems. When a cluster is shut down node by node, the last ones lose their quorum.
+fn is_planned(problems: &[(Problem, Course)]) -> bool {
+    problems.iter().any(|(problem, _)| problem.is_planned())
+        && problems
+            .iter()
+            .all(|(problem, _)| problem.is_planned() || *problem == Problem::NoQuorum)
 }
 
 /// Returns the event that ends the alarms of a cluster which this host stops monitoring.
@@ -234,10 +249,10 @@ pub(super) fn unstable_finding<'a>(
 /// Returns the advice for nodes that have shut down cleanly.
 pub(super) fn after_shutdown(who: &str) -> String {
     format!(
-        "if this is not planned, start the cluster on {who}. Do not reboot another node or the arbiter until the all-clear"
+        "if this is not planned, start the cluster on {who}. Do not reboot another node or the arbiter until the cluster is complete again"
     )
 }
 
 pub(super) const NO_REBOOT: &str = "Do not reboot a node until this is resolved";
 
-const UNSTABLE: &str = "Repeats will not be reported, and you will get an all-clear after four minutes without a failure";
+const UNSTABLE: &str = "Repeats will not be reported, and you will get an all-clear after at least four minutes without a failure";

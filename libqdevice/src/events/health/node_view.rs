@@ -217,7 +217,9 @@ impl NodeView<'_> {
         if report.configured.len() != 2 {
             None
         } else if !report.absent().is_empty() {
-            Some(format!("{own} or the arbiter"))
+            report
+                .reaches_arbiters()
+                .then(|| format!("{own} or the arbiter"))
         } else if !report.reaches_arbiters() {
             Some("a node".to_owned())
         } else {
@@ -237,6 +239,17 @@ impl NodeView<'_> {
             (false, true) => format!(
                 "start {absent}, or repair the cluster network (corosync-cfgtool -s shows the links). For details, {doctor}"
             ),
+            (false, false)
+                if self
+                    .report
+                    .all_servers()
+                    .iter()
+                    .any(|one| self.is_rejected_by(&one.host)) =>
+            {
+                format!(
+                    "{doctor} to check the certificates, the clocks and the settings, or bring back {absent}"
+                )
+            }
             (false, false) => format!(
                 "check the network of {own}, then bring back {absent} or the arbiter. If you cannot, {doctor}"
             ),

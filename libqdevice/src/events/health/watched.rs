@@ -21,6 +21,7 @@ pub(super) struct Watched {
     rejections: u8,
     /// The reason for them, once there have been too many to blame the network.
     rejection: Option<Box<str>>,
+    rejected_at: Time,
     check_at: Option<Time>,
     /// Whether a node has lost its quorum since the last check.
     has_loss: bool,
@@ -51,6 +52,7 @@ impl Watched {
             departed: Vec::new(),
             rejections: 0,
             rejection: None,
+            rejected_at: now,
             check_at: None,
             has_loss: false,
             is_known: true,
@@ -113,7 +115,7 @@ impl Watched {
 
     fn note_departure(&mut self, now: Time, node: NodeId, event: &Event) {
         let has_reason = |reason: DisconnectReason| event.reason == Some(reason.word());
-        self.rejections = 0;
+        (self.rejections, self.rejected_at) = (0, now);
         self.rejection =
             has_reason(DisconnectReason::Revoked).then(|| "a certificate is revoked".into());
         if self.departed.len() == MAX_DEPARTED {
@@ -140,16 +142,20 @@ impl Watched {
     }
 
     /// Handles the rejection of a client with the name of this cluster. Returns whether the cluster needs a check.
-    pub(super) fn note_rejection(&mut self, event: &Event) -> bool {
-        if self.is_rejected()
-            || !REJECTIONS
-                .iter()
-                .any(|reason| event.reason == Some(reason.word()))
+    pub(super) fn note_rejection(&mut self, now: Time, event: &Event) -> bool {
+        if !REJECTIONS
+            .iter()
+            .any(|reason| event.reason == Some(reason.word()))
         {
             return false;
         }
+        self.forget_old_rejections(now);
+        self.rejected_at = now;
+        if self.is_rejected() {
+            return false;
+        }
         self.rejections += 1;
-        if self.rejections == MIN_REJECTIONS {
+        if self.rejections == MIN_REJECTIONS || self.tracker.is_open(&Problem::ClientRejected) {
             let text: String = event
                 .text
                 .iter()
@@ -161,6 +167,24 @@ impl Watched {
         self.is_rejected()
     }
 
+    fn forget_old_rejections(&mut self, now: Time) {
+        if self.rejected_at.after(REJECTION_PAUSE) <= now {
+            (self.rejections, self.rejection) = (0, None);
+        }
+    }
+
+    /// Returns when the cluster needs a check, even if nothing happens.
+    pub(super) fn next_deadline(&self) -> Option<Time> {
+        let end_of_rejection = self
+            .is_rejected()
+            .then(|| self.rejected_at.after(REJECTION_PAUSE));
+        self.tracker
+            .next_deadline()
+            .into_iter()
+            .chain(end_of_rejection)
+            .min()
+    }
+
     /// Judges the cluster. Returns the event that is due, and the warning about unstable problems.
     pub(super) fn check(
         &mut self,
@@ -169,6 +193,7 @@ impl Watched {
         contact: Contact<'_>,
     ) -> (Option<Event>, Option<Finding>) {
         self.check_at = None;
+        self.forget_old_rejections(now);
         let view = ClusterView {
             name,
             report: match contact {
@@ -251,6 +276,9 @@ const REJECTIONS: [RejectReason; 6] = [
 
 /// An outage can interrupt a handshake or two, whereas a rejected node keeps trying.
 const MIN_REJECTIONS: u8 = 3;
+
+/// After this time without a rejection, the nodes have stopped trying.
+const REJECTION_PAUSE: Millis = Millis(300_000);
 
 /// Longest reason for a rejection, in characters. A client can influence that text.
 const MAX_REASON: usize = 400;

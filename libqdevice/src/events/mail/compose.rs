@@ -41,12 +41,12 @@ pub(super) fn compose(
              network connection and the firewall of this host first"));
     }
     paragraphs.extend(notices.iter().map(|notice| dated(now, notice)));
-    paragraphs.extend(detailed.iter().map(|(_, topic)| describe(now, topic)));
+    paragraphs.extend(detailed.iter().map(|cluster| describe(now, *cluster)));
     paragraphs.extend(overview("Further clusters:", rest, summary));
     paragraphs.extend(overview(
         "Reported earlier, and not cleared yet:",
         others,
-        |topic| headline(topic).to_owned(),
+        headline,
     ));
 
     let kinds: BTreeSet<_> = notices
@@ -81,7 +81,7 @@ fn lost_together(due: &[Cluster<'_>]) -> usize {
 
 fn subject(due: &[Cluster<'_>], lost: usize) -> Option<String> {
     let (name, first) = due.first()?;
-    let (news, level) = (summary(first), &first.latest().level);
+    let (news, level) = (summary(first), first.latest().level.word());
     Some(if due.len() == 1 {
         format!("cluster {name}: {news} ({level})")
     } else if lost > 1 && is_lost(first) {
@@ -96,12 +96,12 @@ fn subject(due: &[Cluster<'_>], lost: usize) -> Option<String> {
     })
 }
 
-fn headline(topic: &Topic) -> &str {
-    topic
-        .latest()
-        .headline
-        .as_deref()
-        .unwrap_or("a problem keeps returning")
+fn headline(topic: &Topic) -> String {
+    match (&topic.latest().headline, topic.recurring().next()) {
+        (Some(headline), _) => headline.clone(),
+        (None, Some((name, _))) => format!("all clear for now, but this keeps returning: {name}"),
+        (None, None) => topic.latest().summary.clone(),
+    }
 }
 
 fn summary(topic: &Topic) -> String {
@@ -115,35 +115,46 @@ fn summary(topic: &Topic) -> String {
             None => latest.summary.clone(),
         };
     }
-    if latest.headline.is_some() && topic.unsent().eq([latest]) {
-        latest.summary.clone()
-    } else {
-        headline(topic).to_owned()
+    match topic.unsent().collect::<Vec<_>>()[..] {
+        [only] if latest.headline.is_some() && only.at >= latest.at => only.summary.clone(),
+        _ => headline(topic),
     }
 }
 
-fn describe(now: u64, topic: &Topic) -> String {
-    let mut lines = vec![dated(now, topic.latest())];
-    if let Some(repeats) = topic.repeats() {
-        lines.push(format!("The same problem has occurred {repeats} times, so further repeats will not be mailed. You will get a mail when it \
-             lasts or stays away much longer than before"));
+fn describe(now: u64, (name, topic): Cluster<'_>) -> String {
+    let latest = topic.latest();
+    let mut lines = Vec::new();
+    // The text of an event that has just happened needs no introduction.
+    if latest.text.is_none() || !topic.unsent().eq([&latest.brief()]) {
+        lines.push(format!("Cluster {name}: {}", summary(topic)));
+        lines.extend(topic.unsent().map(|news| {
+            format!(
+                "  {} ago: {} ({})",
+                news.age(now),
+                news.summary,
+                news.level.word()
+            )
+        }));
     }
-    for missed in topic.unsent().filter(|message| *message != topic.latest()) {
-        lines.push(format!(
-            "Earlier, {} ago: {} ({})",
-            missed.age(now),
-            missed.summary,
-            missed.level
-        ));
+    lines.push(dated(now, latest));
+    for (problem, times) in topic.recurring().take(MAX_RECURRING) {
+        lines.push(format!("This has happened {times} times: {problem}"));
+    }
+    if topic.recurring().next().is_some() {
+        lines.push("Such repeats are mailed less often. The all-clear will follow when the problem stays away much longer than before".to_owned());
     }
     lines.join("\n")
 }
 
 fn dated(now: u64, message: &Message) -> String {
+    let text = message.text.as_ref().unwrap_or(&message.summary);
     if now < message.at + 2 * MINUTE {
-        message.text.clone()
+        text.clone()
     } else {
-        format!("This happened {} ago:\n{}", message.age(now), message.text)
+        format!(
+            "The following was written {} ago:\n{text}",
+            message.age(now)
+        )
     }
 }
 
@@ -169,7 +180,7 @@ fn overview(
         let line = format!(
             "  cluster {name}: {} ({})",
             news(topic),
-            topic.latest().level
+            topic.latest().level.word()
         );
         bytes += line.len();
         lines.push(line);
@@ -181,3 +192,4 @@ fn overview(
 const MAX_DETAILED: usize = 10;
 
 const MAX_LIST_BYTES: usize = 20_000;
+const MAX_RECURRING: usize = 4;

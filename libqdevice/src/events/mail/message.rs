@@ -2,6 +2,7 @@
 
 use crate::events::Record;
 use crate::events::record::{MAX_MAIL_LINE, prefix};
+use crate::report::HealthLevel;
 use serde::{Deserialize, Serialize};
 
 pub(super) const MINUTE: u64 = 60_000;
@@ -15,11 +16,14 @@ pub(super) struct Message {
     pub(super) at: u64,
     pub(super) summary: String,
     /// The new level of health, in an event about health.
-    pub(super) level: String,
+    pub(super) level: HealthLevel,
     /// The most serious open problem in a few words. `None` if none is open.
     pub(super) headline: Option<String>,
-    pub(super) text: String,
-    /// `None` if it does not fit into a line.
+    /// `None` in a [brief](Self::brief) message.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) text: Option<String>,
+    /// Also `None` if the JSON does not fit into a line.
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) json: Option<String>,
 }
 
@@ -33,14 +37,32 @@ impl Message {
                 .summary
                 .as_deref()
                 .map_or_else(|| event.kind.name(), short),
-            level: event.change.map_or("", |change| change.new).to_owned(),
+            level: HealthLevel::ALL
+                .into_iter()
+                .find(|level| {
+                    event
+                        .change
+                        .is_some_and(|change| change.new == level.word())
+                })
+                .unwrap_or(HealthLevel::Starting),
             headline: event
                 .alarm
                 .as_ref()
                 .and_then(|alarm| alarm.headline.as_deref())
                 .map(short),
-            text: prefix(&event.to_string(), 2_500).to_owned(),
+            text: Some(prefix(&event.to_string(), 2_500).to_owned()),
             json: (json.len() <= MAX_MAIL_LINE).then_some(json),
+        }
+    }
+
+    /// Returns a copy without the long texts.
+    pub(super) fn brief(&self) -> Self {
+        Self {
+            summary: self.summary.clone(),
+            headline: self.headline.clone(),
+            text: None,
+            json: None,
+            ..*self
         }
     }
 

@@ -123,13 +123,18 @@ impl Outbox {
 
     /// Returns the contents of the health file of a running daemon.
     pub fn stored<T>(&self, now: Time, problems: T) -> StoredAlarms<T> {
+        let mut mail = Contents {
+            saved_at: self.clock(now),
+            ..self.contents.clone()
+        };
+        mail.topics
+            .values_mut()
+            .skip(STORED_IN_FULL)
+            .for_each(Topic::shorten);
         StoredAlarms {
             problems,
             running: true,
-            mail: Contents {
-                saved_at: self.clock(now),
-                ..self.contents.clone()
-            },
+            mail,
         }
     }
 
@@ -246,9 +251,14 @@ impl Outbox {
             .partition(|(_, topic)| {
                 topic.has_news() || topic.remind_at().is_some_and(|at| at <= now + HOUR)
             });
-        let clusters = due.iter().map(|(name, _)| (*name).clone()).collect();
+        let clusters: Vec<String> = due.iter().map(|(name, _)| (*name).clone()).collect();
         let notices: Vec<_> = self.contents.notices.unsent().collect();
         let mail = compose(now, due, &others, &notices);
+        for name in &clusters {
+            if let Some(topic) = self.contents.topics.get_mut(name) {
+                topic.on_composed();
+            }
+        }
         self.sending = Sending::Running { clusters, failures };
         self.batch = None;
         self.contents.next_mail += 1;
@@ -364,3 +374,6 @@ const LONGEST_GATHER: u64 = 30_000;
 
 /// Limit for the clusters with recent problems, because a client can use any name.
 const MAX_TOPICS: usize = 16_384;
+
+/// Number of clusters whose events are stored with their long texts, so that a start can read the file quickly.
+const STORED_IN_FULL: usize = 100;

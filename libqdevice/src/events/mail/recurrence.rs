@@ -1,10 +1,9 @@
 //! Holds back the changes of a problem that keeps returning.
 //!
 //! The first two occurrences are mailed in full, and so is the alarm of the third. After that, a change is news only once it has
-//! lasted twice as long as before. An alarm is held back only if the preceding all-clear was too, so the recipient never
-//! believes that an open problem is resolved.
+//! lasted twice as long as before. Every mail in the meantime says that the problem keeps returning.
 
-use super::message::{HOUR, MINUTE};
+use super::message::{HOUR, MINUTE, short};
 use crate::events::health::Course;
 use crate::report::Problem;
 use serde::{Deserialize, Serialize};
@@ -14,6 +13,8 @@ use serde::{Deserialize, Serialize};
 pub(super) struct Recurrence {
     problem: (Problem, Course),
     state: State,
+    /// The problem in a few words. It is empty until the problem has returned.
+    name: String,
     changed_at: u64,
     occurrences: u64,
     longest_outage: u64,
@@ -37,6 +38,7 @@ impl Recurrence {
         Self {
             problem,
             state: State::Open,
+            name: String::new(),
             changed_at: now,
             occurrences: 1,
             longest_outage: 0,
@@ -46,6 +48,10 @@ impl Recurrence {
 
     pub(super) const fn problem(&self) -> &(Problem, Course) {
         &self.problem
+    }
+
+    pub(super) fn name(&self) -> &str {
+        &self.name
     }
 
     pub(super) const fn is_open(&self) -> bool {
@@ -61,11 +67,12 @@ impl Recurrence {
         (self.occurrences > MAILED_IN_FULL && !self.is_resolved()).then_some(self.occurrences)
     }
 
-    /// Handles the end of an open problem, or the return of another. Returns whether that needs a mail now.
-    pub(super) fn toggle(&mut self, now: u64) -> bool {
+    /// Handles the end of an open problem, or its return under this `name`. Returns whether that needs a mail now.
+    pub(super) fn toggle(&mut self, now: u64, name: Option<&str>) -> bool {
         let length = now.saturating_sub(self.changed_at);
         self.changed_at = now;
-        if !self.is_open() {
+        if let Some(name) = name {
+            self.name = short(name);
             self.occurrences += 1;
             self.longest_pause = self.longest_pause.max(length);
         } else if length < LONG_OUTAGE {

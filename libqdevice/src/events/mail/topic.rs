@@ -12,8 +12,10 @@ pub(super) struct Topic {
     /// The event that describes the current state.
     latest: Arc<Message>,
     /// News that no mail server has accepted yet, oldest first, each with the number of the first mail that can carry it.
-    unsent: Vec<(u64, Arc<Message>)>,
+    unsent: Vec<(u64, Message)>,
     problems: Vec<Recurrence>,
+    /// The level in the last mail. A worse one is never held back.
+    mailed_level: HealthLevel,
     /// `None` unless the last delivered mail has left a problem open.
     remind_at: Option<u64>,
 }
@@ -24,6 +26,7 @@ impl Topic {
             latest,
             unsent: Vec::new(),
             problems: Vec::new(),
+            mailed_level: HealthLevel::Ok,
             remind_at: None,
         }
     }
@@ -33,7 +36,7 @@ impl Topic {
     }
 
     pub(super) fn unsent(&self) -> impl Iterator<Item = &Message> {
-        self.unsent.iter().map(|(_, message)| &**message)
+        self.unsent.iter().map(|(_, message)| message)
     }
 
     pub(super) fn has_news(&self) -> bool {
@@ -55,9 +58,16 @@ impl Topic {
             .any(|one| one.is_open() && one.problem().0 == *problem)
     }
 
-    /// Returns how often the most frequent problem has occurred, if its repeats are not mailed.
-    pub(super) fn repeats(&self) -> Option<u64> {
-        self.problems.iter().filter_map(Recurrence::repeats).max()
+    /// Returns the problems whose repeats are not mailed, and how often each has occurred.
+    pub(super) fn recurring(&self) -> impl Iterator<Item = (&str, u64)> {
+        self.problems
+            .iter()
+            .filter_map(|one| Some((one.name(), one.repeats()?)))
+    }
+
+    /// Drops the long texts of the latest event.
+    pub(super) fn shorten(&mut self) {
+        self.latest = Arc::new(self.latest.brief());
     }
 
     /// Handles an event about the cluster. Returns whether it needs a mail. `alarm` is `None` if the cluster is no longer monitored.
@@ -72,11 +82,15 @@ impl Topic {
         if alarm.is_none() {
             self.problems.clear();
         }
-        let open = alarm.map_or(&[][..], |alarm| &alarm.open);
+        let (open, names) = alarm.map_or((&[][..], &[][..]), |alarm| (&alarm.open, &alarm.names));
         let (mut is_news, mut is_repeat) = (false, false);
         for known in &mut self.problems {
-            if known.is_open() != open.contains(known.problem()) {
-                if known.toggle(now) {
+            let name = open
+                .iter()
+                .zip(names)
+                .find_map(|(problem, name)| (problem == known.problem()).then_some(name.as_str()));
+            if known.is_open() != name.is_some() {
+                if known.toggle(now, name) {
                     is_news = true;
                 } else {
                     is_repeat = true;
@@ -93,20 +107,19 @@ impl Topic {
                 is_news = true;
             }
         }
-        let needs_mail = is_news || !is_repeat;
+        let needs_mail = is_news || !is_repeat || self.latest.level > self.mailed_level;
         if needs_mail {
-            self.queue_latest(next_mail);
+            self.queue(next_mail, self.latest.brief());
         }
         needs_mail
     }
 
-    fn queue_latest(&mut self, next_mail: u64) {
-        self.unsent.retain(|(_, message)| *message != self.latest);
+    fn queue(&mut self, next_mail: u64, news: Message) {
         if self.unsent.len() >= MAX_UNSENT {
             // The first events show how the trouble began, and the last ones how it ended.
             self.unsent.remove(MAX_UNSENT / 2);
         }
-        self.unsent.push((next_mail, Arc::clone(&self.latest)));
+        self.unsent.push((next_mail, news));
     }
 
     /// Returns when to call [`advance`](Self::advance).
@@ -116,18 +129,39 @@ impl Topic {
 
     /// Releases the changes that have lasted long enough, and forgets old problems. Returns whether that needs a mail.
     pub(super) fn advance(&mut self, now: u64, next_mail: u64) -> bool {
-        let mut is_released = false;
+        let mut summaries = Vec::new();
         for problem in &mut self.problems {
-            is_released |= problem.release(now);
+            if problem.release(now) {
+                let verdict = if problem.is_open() {
+                    "lasting this time"
+                } else {
+                    "resolved"
+                };
+                summaries.push(format!("{verdict}: {}", problem.name()));
+            }
         }
         self.problems
             .retain(|problem| problem.deadline().is_none_or(|at| now < at));
         // Problems that have ended together share one all-clear.
-        let needs_mail = is_released && (self.latest.headline.is_some() || !self.is_unresolved());
-        if needs_mail {
-            self.queue_latest(next_mail);
+        if summaries.is_empty() || self.latest.headline.is_none() && self.is_unresolved() {
+            return false;
         }
-        needs_mail
+        for summary in summaries {
+            self.queue(
+                next_mail,
+                Message {
+                    at: now,
+                    summary,
+                    ..self.latest.brief()
+                },
+            );
+        }
+        true
+    }
+
+    /// Records that a mail with the current state is on its way.
+    pub(super) fn on_composed(&mut self) {
+        self.mailed_level = self.latest.level;
     }
 
     /// Handles the delivery of a mail that was about this cluster.
@@ -148,14 +182,14 @@ impl Topic {
             .collect();
         self.unsent.clear();
         if self.is_unresolved() || self.remind_at.is_some() {
-            self.queue_latest(0);
+            self.queue(0, self.latest.brief());
         }
     }
 
     /// Whether the topic can be dropped. A server with too many lost clusters forgets them without a last event.
     pub(super) fn is_finished(&self, now: u64) -> bool {
         let is_forgotten =
-            self.latest.level == HealthLevel::Gone.word() && now > self.latest.at + WEEK + DAY;
+            self.latest.level == HealthLevel::Gone && now > self.latest.at + WEEK + DAY;
         !self.has_news() && (self.problems.is_empty() || is_forgotten)
     }
 }

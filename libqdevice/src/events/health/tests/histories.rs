@@ -4,7 +4,8 @@ use super::mailbox::{codes, records};
 use super::world::{ARBITER, N1, N2, RING, World};
 use crate::base::SplitMix64;
 use crate::events::Delivery;
-use serde_json::json;
+use crate::report::HealthLevel;
+use serde_json::{Value, json};
 
 /// Sets of links that fail together: each single link, and the port of each host.
 const LINKS: [&[usize]; 6] = [&[N1], &[N2], &[RING], &[N1, RING], &[N2, RING], &[N1, N2]];
@@ -152,17 +153,21 @@ fn hour_of_flapping_costs_at_most_six_events() {
     assert!(floods.is_empty(), "{floods:#?}");
 }
 
+fn last_mailed(world: &World, host: usize) -> Option<Value> {
+    world.mailboxes[host]
+        .mails
+        .iter()
+        .flat_map(records)
+        .rfind(|record| record["event"] == "health-changed")
+}
+
 /// Checks that the last mail about the health of each running host has the same problems as its last event.
 fn check_last_mails(world: &World, context: &str) {
     for host in [N1, N2, ARBITER] {
         if world.is_off[host] {
             continue;
         }
-        let mailed = world.mailboxes[host]
-            .mails
-            .iter()
-            .flat_map(records)
-            .rfind(|record| record["event"] == "health-changed");
+        let mailed = last_mailed(world, host);
         let current = world.events[host].last().map(|event| json!(event));
         let [mailed, current] =
             [mailed, current].map(|record| record.as_ref().map_or_else(|| "ok".to_owned(), codes));
@@ -195,6 +200,33 @@ fn last_mail_matches_state_despite_failures() {
             world.run(4 * 3_600 + 600);
             check_last_events(&world, seed);
             check_last_mails(&world, &format!("seed {seed}"));
+        }
+    }
+}
+
+#[test]
+fn last_mail_never_understates_the_level() {
+    let rank = |word: &str| {
+        HealthLevel::ALL
+            .iter()
+            .position(|level| level.word() == word)
+    };
+    for seed in seeds().step_by(6) {
+        let (mut world, mut dice) = (World::healthy(), SplitMix64::new(seed));
+        for _ in 0..40 {
+            take_random_step(&mut world, &mut dice);
+            world.run(2);
+            // The arbiter first waits for the news of other clusters.
+            for node in [N1, N2].into_iter().filter(|node| !world.is_off[*node]) {
+                let mailed = last_mailed(&world, node);
+                let mailed = mailed
+                    .as_ref()
+                    .map_or("ok", |record| record["new"].as_str().unwrap());
+                assert!(
+                    rank(mailed) >= rank(last_event(&world, node).0),
+                    "seed {seed}, node {node}"
+                );
+            }
         }
     }
 }

@@ -341,3 +341,63 @@ fn removal_of_the_device_closes_its_alarm() {
     assert_eq!(reasons, ["node-missing", "removed"]);
     assert_eq!(json!(health.stored())["open"], Value::Null);
 }
+
+#[test]
+fn rejection_ends_although_a_node_stays_down() {
+    for reconnects in [true, false] {
+        let mut world = World::healthy();
+        world.shut_down(N2);
+        world.run(20);
+        world.is_cut[N1] = true;
+        for _ in 0..5 {
+            world.note(
+                N1,
+                EventKind::ClientRejected {
+                    address: "a".into(),
+                },
+                Some("revoked"),
+            );
+            world.run(30);
+        }
+        assert_eq!(last_record(&world, ARBITER)["reason"], "client-rejected");
+        world.is_cut[N1] = !reconnects;
+        world.run(330);
+        let remaining = if reconnects {
+            "node-stopped"
+        } else {
+            "cluster-lost"
+        };
+        assert_eq!(last_record(&world, ARBITER)["problems"], json!([remaining]));
+    }
+}
+
+#[test]
+fn repeat_is_mailed_after_another_all_clear() {
+    let mut world = World::healthy();
+    for _ in 0..3 {
+        world.flap(&[RING], 30, 400);
+    }
+    world.flap(&[N2], 40, 40);
+    assert_eq!(last_record(&world, N2)["new"], "ok");
+    world.flap(&[RING], 8, 0);
+    assert_eq!(last_record(&world, N2)["new"], "inquorate");
+}
+
+#[test]
+fn end_of_a_recurring_problem_is_named() {
+    let mut world = World::healthy();
+    for _ in 0..3 {
+        world.flap(&[N2], 35, 175);
+    }
+    world.shut_down(N1);
+    world.run(600);
+    let recurring = world.events[N2][0].summary.as_ref().unwrap();
+    let [.., shutdown, end] = &world.mailboxes[N2].mails[..] else {
+        panic!("too few mails")
+    };
+    assert!(
+        shutdown.text.contains(&format!("3 times: {recurring}")),
+        "{shutdown:?}"
+    );
+    assert!(end.subject.contains(recurring), "{end:?}");
+}

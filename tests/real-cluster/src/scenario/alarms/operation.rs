@@ -57,8 +57,24 @@ pub(super) fn shutdown(site: &mut Site<'_>) -> Result<()> {
         &["metrics"],
         "corosync_qdevice_node_shut_down{node_id=\"1\"} 1",
     )?;
-    site.host(N2)?.forget_connections()?;
+    for action in ["-I", "-D"] {
+        site.host(ARBITER)?.succeed(
+            "iptables",
+            &[
+                action,
+                "INPUT",
+                "-p",
+                "tcp",
+                "-j",
+                "REJECT",
+                "--reject-with",
+                "tcp-reset",
+            ],
+        )?;
+        pause(2)?;
+    }
     pause(45)?;
+    site.expect_output(N2, &["-s", "--json"], "\"connects\":2")?;
     for place in [N2, ARBITER] {
         site.expect_record(place, &stopped)?;
     }
