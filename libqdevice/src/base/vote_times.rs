@@ -27,6 +27,7 @@ const fn vote_ends_in_time(timeout: u64, lease: u64, wait: u64) -> bool {
 ///
 /// The result is clamped to `min` and `max`. A `max` below [`LONGEST`] is raised to that value, because it could
 /// otherwise make the lease shorter than the timeout.
+/// By default, servers reject a heartbeat above [`LONGEST`].
 pub fn heartbeat(timeout: Millis, min: Millis, max: Millis) -> Millis {
     millis(four_fifths(timeout)).max(min).min(max.max(LONGEST))
 }

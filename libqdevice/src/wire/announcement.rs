@@ -62,7 +62,7 @@ pub struct Announcement {
     /// The node's cluster name. Empty if it runs an older release that does not send one.
     #[serde(default)]
     pub cluster: String,
-    /// Random process numbers of the node's servers. They are only sent while another node may be using different servers.
+    /// Random process numbers of the node's servers. They are only sent while another node may be using different servers or a different cluster name.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub runs: BTreeSet<u64>,
     /// Random process number of each connected server in corosync.conf, by host name. They are only sent until these arbiters are agreed,

@@ -286,9 +286,8 @@ impl<C: Corosync> Hub<'_, C> {
 
     /// Performs the actions. If an action fails or has an answer, also performs the actions with which the node
     /// responds.
-    ///
-    /// Messages to the server stay queued until all actions are done. If corosync rejects a vote,
-    /// the node disconnects, and the server never gets the queued confirmation of this vote.
+    /// A poll fails if corosync is busy, if the ring has changed, or with a fatal error. After any of these, the confirmations and the
+    /// goodbye that follow the poll are discarded, because they would release a grant whose vote may still be in effect.
     async fn perform(&mut self, actions: Vec<(usize, Action)>) -> Option<Ended> {
         let mut failures = VecDeque::new();
         let mut actions = actions;
@@ -384,7 +383,7 @@ impl<C: Corosync> Hub<'_, C> {
                 self.tell_notice(server, &notice);
             }
             Action::LeaveVote(vote) => return Some(Ended::Restarting(vote)),
-            Action::Exit { ok: true } if failures.iter().all(is_not_rejected_cast) => {
+            Action::Exit { ok: true } if failures.iter().all(is_not_fatal_cast) => {
                 return Some(Ended::Requested);
             }
             Action::Exit { .. } => return Some(Ended::Failed),
@@ -430,10 +429,10 @@ const fn is_not_failed_cast((_, failure): &(usize, Event)) -> bool {
     !matches!(failure, Event::Corosync(FromCorosync::CastFailed(_)))
 }
 
-/// Returns false if the failure is a vote that corosync has rejected.
+/// Returns false if the failure is a poll that ended with a fatal error.
 ///
 /// During a shutdown, the daemon can report this failure only by its exit status.
-const fn is_not_rejected_cast((_, failure): &(usize, Event)) -> bool {
+const fn is_not_fatal_cast((_, failure): &(usize, Event)) -> bool {
     !matches!(
         failure,
         Event::Corosync(FromCorosync::CastFailed(CastFault::Refused(_)))

@@ -251,7 +251,7 @@ impl Consensus {
     /// Whether a higher-numbered agreement from returning nodes is a leftover that should be replaced instead of adopted.
     ///
     /// This happens if the device was removed and set up again while those nodes were off, which restarts the numbering. It is recognised
-    /// by two signs: their corosync.conf lists the arbiters that this node is using, and they cannot reach the ones in their agreement.
+    /// by two signs: their corosync.conf lists the arbiters with which this node is serving, and they cannot reach the ones in their agreement.
     ///
     /// If they are still configured with the agreement's arbiters, this node adopts the agreement even if it loses quorum as a result. It
     /// cannot rule out that it was itself restored from a snapshot, and that an absent node is quorate under that agreement.

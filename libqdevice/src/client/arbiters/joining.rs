@@ -142,7 +142,7 @@ impl Peers<'_> {
 
     /// Returns the nodes that prevent the first agreement by having different arbiter names in their corosync.conf.
     ///
-    /// If this node is already running, joining nodes are omitted, because they have started a change that this node should follow.
+    /// Unless this node is joining too, joining nodes are omitted, because they have started a change that this node should follow.
     pub(in crate::client) fn with_other_names(&self) -> Vec<NodeId> {
         let own = self.own();
         if !own.agreement.sets.is_empty() {

@@ -8,8 +8,8 @@
 //!    The vote therefore expires in time even if this process is killed.
 //! 2. It withdraws the vote as soon as too few grants remain, and again if a delayed corosync message restores the vote.
 //! 3. While a new ring is forming, it gives up the previous ring's quorum as soon as too few servers are waiting.
-//! 4. It releases a grant only after votequorum has accepted the withdrawal, and confirms a NACK only after votequorum has also reported
-//!    the loss of quorum. Because two names may lead to the same server, it delays a release that could end another link's grant.
+//! 4. It releases a grant only after votequorum has accepted the withdrawal. If the node's quorum depended on that grant, the
+//!    confirmation of a NACK also waits for the quorum notification, except with a C server or after two thirds of `sync_timeout`. Because two names may lead to the same server, it delays a release that could end another link's grant.
 //!
 //! A vote needs no lease if the node has a [`Proof`], or if an administrator has [forced](Guard::force) it.
 //!
@@ -421,7 +421,8 @@ impl Guard {
     /// Whether a release on link `released` could also end a grant that the node holds, or is about to receive, on another link.
     ///
     /// Two host names may lead to the same server even if they have shown different identities. The other link is only known to be safe if
-    /// both belong to the same set of arbiters, or if its lease was renewed after the handshake on `released`.
+    /// both belong to the same set of arbiters and are not known aliases,
+    /// or if its lease was renewed after the handshake on `released`.
     fn may_end_other_grant(&self, released: usize) -> bool {
         self.grants.iter().enumerate().any(|(server, grant)| {
             server != released

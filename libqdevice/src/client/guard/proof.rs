@@ -199,7 +199,7 @@ impl Proof {
         }
     }
 
-    /// Records that the ring in which this daemon started has formed without needing a vote from this daemon.
+    /// Records that the ring had already formed when this daemon started, or has since formed without its vote.
     pub(super) fn note_formed_at_start(&mut self) {
         if self.own_quorum == OwnQuorum::Inherited {
             self.own_quorum = OwnQuorum::Current;

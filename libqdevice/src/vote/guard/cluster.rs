@@ -305,7 +305,8 @@ impl Guard {
         }
     }
 
-    /// Adds a placeholder grant for each configured node that may hold an unknown grant in conflict with `winner`.
+    /// Adds a placeholder grant for each configured node that may hold an unknown grant in conflict with `winner`, and removes all
+    /// other placeholders.
     ///
     /// No placeholders are needed if `winner` is the ring that has kept its vote. The earlier process obeyed the invariant too, so it can
     /// only have moved the vote to a ring formed by a member that left the kept ring. In that case, the kept ring has lost its token and

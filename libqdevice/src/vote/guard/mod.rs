@@ -6,7 +6,7 @@
 //! A *grant* permits one node to cast the vote in one ring. It begins with an ACK and ends when:
 //!
 //! - the node confirms a NACK that was sent after the ACK, or says goodbye,
-//! - the node has left its old ring for the one that is getting the vote, or
+//! - the node is a member of the ring that is getting the vote, and has therefore left its old one, or
 //! - the node is disconnected and the grant expires.
 //!
 //! A restarted server that does not know its predecessor's grants assumes that every configured node holds one.
