@@ -39,8 +39,7 @@ pub(super) fn scenarios() -> Vec<Scenario> {
             "alarms-shutdown",
             "node 1 shuts down, the connection of node 2 is reset, and node 2 shuts down too",
             operation::shutdown,
-        )
-        .by_name_only(),
+        ),
         scenario(
             "alarms-reboots",
             "node 1 and then the arbiter are rebooted four times each",
