@@ -11,13 +11,12 @@ use std::time::Duration;
 /// The benchmark does not start without the server that it compares with.
 const C_SERVER: &str = "/usr/bin/corosync-qnetd";
 
-/// Returns the path of our server in the build directory. Skips the test if a server is missing.
+/// Returns the path of our server in the build directory. Skips the test if the C server is missing.
 fn server() -> Option<PathBuf> {
-    let beside = PathBuf::from(env!("CARGO_BIN_EXE_bench")).with_file_name("corosync-qnetd");
-    if test_support::skip::without(&[beside.to_str().unwrap(), C_SERVER]) {
+    if test_support::skip::without(&[C_SERVER]) {
         return None;
     }
-    Some(beside)
+    Some(test_support::servers::ours("corosync-qnetd"))
 }
 
 #[test]

@@ -8,7 +8,7 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 use std::sync::OnceLock;
-use test_support::skip;
+use test_support::{servers, skip};
 
 /// Our programs.
 pub(crate) const OURS: Programs = Programs {
@@ -77,6 +77,13 @@ impl Host {
             skip::because("corosync is not installed");
             return None;
         }
+        // A build in the middle of a test would outlast its timeouts.
+        servers::build_missing(&[
+            "corosync-qnetd",
+            "corosync-qnetd-tool",
+            "corosync-qdevice",
+            "corosync-qdevice-tool",
+        ]);
         let scratch = Scratch::new();
         create_dirs(&scratch);
         Some(Self(scratch))

@@ -8,6 +8,7 @@ use std::io;
 use std::net::{SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::sync::Mutex;
 
 /// An installed C server to compare with.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -157,22 +158,57 @@ pub fn write_clean_state(path: &Path) -> io::Result<()> {
 
 /// Returns the path of one of our programs, for a test of another package.
 ///
-/// `cargo test` and `cargo xtask test` build all programs. `cargo test -p PACKAGE` builds only those of that package.
+/// # Panics
+///
+/// The program is missing and cannot be built.
+#[must_use]
+pub fn ours(name: &str) -> PathBuf {
+    build_missing(&[name]);
+    build_directory().join(name)
+}
+
+/// Builds the programs that do not exist yet, because `cargo test -p PACKAGE` builds only those of that package.
+///
+/// An existing program is left alone even if it is outdated, since other tests may be about to start it.
 ///
 /// # Panics
 ///
-/// The program has not been built.
-#[must_use]
-pub fn ours(name: &str) -> PathBuf {
-    // The test program is in the subdirectory `deps` of the programs' directory.
-    let test = env::current_exe().expect("the test has a path");
-    let folder = test.ancestors().nth(2).expect("target directory");
-    let program = folder.join(name);
+/// The build fails.
+pub fn build_missing(names: &[&str]) {
+    static BUILDING: Mutex<()> = Mutex::new(());
+    let _turn = BUILDING.lock().expect("no earlier build has failed");
+    let directory = build_directory();
+    let mut missing = names.to_vec();
+    missing.retain(|name| !directory.join(name).is_file());
+    if missing.is_empty() {
+        return;
+    }
+    let mut cargo = Command::new(env!("CARGO"));
+    cargo
+        .current_dir(env!("CARGO_MANIFEST_DIR"))
+        .args(["build", "--locked", "--workspace", "--target-dir"])
+        .args(directory.parent())
+        .args(missing.iter().flat_map(|name| ["--bin", name]));
+    if !directory.ends_with("debug") {
+        cargo.arg("--profile").args(directory.file_name());
+    }
+    let output = cargo.output().expect("cargo starts");
+    let errors = String::from_utf8_lossy(&output.stderr);
     assert!(
-        program.is_file(),
-        "{name} has not been built. Fix: run this test with cargo xtask test NAME"
+        output.status.success(),
+        "Cannot build {missing:?}: {errors}"
     );
-    program
+}
+
+/// Returns the directory of our programs. The running test is in its subdirectory `deps`.
+///
+/// # Panics
+///
+/// The caller is not a test program.
+#[must_use]
+pub fn build_directory() -> PathBuf {
+    let test = env::current_exe().expect("the test has a path");
+    test.ancestors().nth(2).expect("target directory").into()
 }
 
 /// Returns the version of the package that contains `program`. The output of `program -v` does not
