@@ -80,7 +80,7 @@ clone_with_dnf() {
         esac
     done
     soon "the cluster has three votes" on node2 'corosync-quorumtool -s | grep "^Total votes: *3"'
-    check "the clone has no new file" runs node1 'cd corosync-qdevice && ! git status --porcelain | grep .'
+    check "the clone has no new file" lacks . on node1 'cd /root/give/corosync-qdevice && git status --porcelain'
     check "the package names its crates" on server 'rpm -q --provides corosync-qnetd | grep -Fx "bundled(crate(some)) = 1.0~beta"'
     check "everybody can read its guides" on server 'cd /usr/share/doc/corosync-qnetd && ! find . ! -perm -4 | grep .'
     rm -rf "$work/rpms" && mkdir "$work/rpms" && on node1 'cd /root/give && tar -c *.rpm' | tar -C "$work/rpms" -x

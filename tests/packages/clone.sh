@@ -63,7 +63,7 @@ from_clone() {
     done
     soon "the cluster has three votes" on node2 'corosync-quorumtool -s | grep "^Total votes: *3"'
     check "corosync has run throughout" test "$before" = "$(on node1 'pidof corosync')"
-    check "the clone has no new file" on node1 'cd /root/give/corosync-qdevice && ! git status --porcelain | grep .'
+    check "the clone has no new file" lacks . on node1 'cd /root/give/corosync-qdevice && git status --porcelain'
     check "the package has the licences of its crates" on server 'cd /usr/share/doc/corosync-qnetd && grep "^| tokio " THIRD-PARTY.md &&
         grep "^Files: vendor/tokio" copyright'
     check "the package credits the C version" on server 'grep "Copyright (c) .* Red Hat" /usr/share/doc/corosync-qnetd/copyright'

@@ -114,7 +114,7 @@ commands_plain() {
     says 'Get a certificate'
     refuses server 'corosync-qnetd-tool certs revoke trial --node node2' 'requires confirmation'
     step server 'corosync-qnetd-tool certs revoke trial --node node2 --dry-run'
-    check "the dry run has revoked nothing" on server '! corosync-qnetd-tool certs list | grep "State:.*revoked"'
+    check "the dry run has revoked nothing" lacks 'State:.*revoked' on server 'corosync-qnetd-tool certs list'
     step server 'corosync-qnetd-tool certs revoke trial --node node2 --yes'
     soon "node2 is locked out" votes 1
     makes_token --add

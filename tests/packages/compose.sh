@@ -69,7 +69,7 @@ fresh_container() {
     soon "both nodes have the vote" container_votes
     check "the doctor finds nothing" has_clean_doctor
     backup_and_restore
-    check "the service for the set-up is off" on server "! $engine ps -a | grep setup"
+    check "the service for the set-up is off" lacks setup on server "$engine ps -a"
     check "the image has no sshd" contained "sh -c 'test -e /usr/bin/start && ! command -v sshd /usr/sbin/sshd'"
     check "the daemon cannot gain rights" on server 'grep "NoNewPrivs:.*1" /proc/$(pidof corosync-qnetd)/status'
     refuses server "$engine exec -t qnetd corosync-qnetd-certutil --backup -" 'is a terminal'
@@ -237,7 +237,7 @@ odd_starts() {
     removes_container
     step server "$engine run -d --name qnetd --cap-drop all -v /srv/nas:/data $image -ds req"
     container_serves
-    check "with that option, the start does not warn" on server "! $engine logs qnetd 2>&1 | grep Warning"
+    check "with that option, the start does not warn" lacks Warning on server "$engine logs qnetd 2>&1"
     check "and the doctor finds nothing" has_clean_doctor
     step server "$engine stop qnetd"
     runs server "$engine run --rm -v /srv/nas:/data --entrypoint corosync-qnetd-tool $image doctor" >/dev/null

@@ -33,7 +33,6 @@ crmsh_cluster() {
 crm='timeout 300 crm cluster'
 
 opens_server() { on node1 'cat /root/.ssh/id_ed25519.pub' | on server 'mkdir -p /root/.ssh; cat >/root/.ssh/authorized_keys; systemctl start ssh'; }
-finds_shared_key() { on server 'corosync-qnetd-tool doctor --json | grep "share the key of"'; }
 
 # The steps of the guide for node3, in three parts.
 gets_certificate() {
@@ -49,7 +48,7 @@ gets_own_key() {
     documented node3 'corosync-qdevice-tool join TOKEN --renew' $tasks
     documented node3 'systemctl restart corosync-qdevice' $tasks
     soon "all three nodes have the vote" votes 3
-    check "no node uses the key of another one" fails finds_shared_key
+    check "no node uses the key of another one" doctor_lacks server corosync-qnetd-tool '.code == "wrong-certificate"'
 }
 
 locks_node3_out() {
@@ -77,7 +76,7 @@ crmsh_with_token() {
     on node1 'systemctl disable corosync-qdevice; systemctl start corosync-qdevice'
     soon "the doctor finds a device that the next boot would lack" on node1 "$tool doctor --json | grep '\"not-enabled\"'"
     step node1 "$tool join"
-    check "join has cured that" on node1 "! $tool doctor --json | grep '\"not-enabled\"'"
+    check "join has cured that" doctor_lacks node1 "$tool" '.code == "not-enabled"'
     on node1 'systemctl disable pacemaker'
     check "node1 reboots without Pacemaker" reboots node1
     check "the device has not made corosync start" on node1 '! systemctl is-active corosync'

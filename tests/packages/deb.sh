@@ -24,6 +24,7 @@ has_debug_information() {
     rm -rf "$work/x"
     dpkg-deb -x "$(ours qnetd)" "$work/x" || return
     build=$(readelf -n "$work/x/usr/bin/corosync-qnetd" | sed -n 's/.*Build ID: //p')
+    [ -n "$build" ] || return
     dpkg-deb -f "$packages"/corosync-qnetd-dbgsym_*_"$(dpkg --print-architecture)".deb Build-Ids | grep -w "$build"
 }
 is_bus_name() { inside busctl --system status "$1"; }
@@ -87,9 +88,9 @@ fresh_installation() {
         corosync-qnetd-tool --doctor | sed -n "s/^ *Fix: run \(chown\|systemctl\)\([^,(]*\).*/\1\2/p" | sh -ex
         systemctl is-active corosync-qnetd'
     soon "and the node has the vote again" is_connected
-    check "a server that hangs is noticed" sh_inside 'systemctl kill -s STOP corosync-qnetd'
+    check "the server is suspended" sh_inside 'systemctl kill -s STOP corosync-qnetd'
     for _ in $(seq 100); do [ "$(restarts corosync-qnetd)" -gt 0 ] && break; sleep 0.5; done
-    check "and started again" test "$(restarts corosync-qnetd)" -gt 0
+    check "systemd notices that and starts it again" test "$(restarts corosync-qnetd)" -gt 0
     soon "and the node has the vote again" is_connected
     resource_agent
     check "removing it stops it" sh_inside 'dpkg -r corosync-qnetd && ! pidof corosync-qnetd'
@@ -161,6 +162,7 @@ heuristics() {
 }
 
 upgrade() {
+    local part
     say "C packages with an enrolled cluster: upgrade, downgrade, upgrade, purge"
     up upgrade "$roots/root" || return
     check "C packages install" install_debs "$(theirs qnetd)" "$(theirs qdevice)"
@@ -169,6 +171,7 @@ upgrade() {
     check "C daemons start" sh_inside 'systemctl restart corosync-qnetd corosync && systemctl enable --now corosync-qdevice'
     soon "and the node has the vote" is_connected
     before=$(certificates)
+    check "both have a key database" test "$(grep -c /nssdb/key4.db <<<"$before")" = 2
     check "upgrades without a question" install_debs "$(ours qnetd)" "$(ours qdevice)"
     check "the server is ours" sh_inside 'corosync-qnetd -v | grep "version .4\."'
     check "both run" inside systemctl is-active corosync-qnetd corosync-qdevice
@@ -178,9 +181,12 @@ upgrade() {
     check "the certificates are the same" test "$before" = "$(certificates)"
     check "the administrator's options are kept and used" sh_inside 'grep -q "m 77" /etc/default/corosync-qnetd && corosync-qnetd-tool -s -v | grep "allowed clients:.*77"'
     check "the folder belongs to the server" sh_inside 'test "$(stat -c %U /etc/corosync/qnetd)" = coroqnetd'
-    check "the doctors accept the files of the C packages" sh_inside \
-        '! { corosync-qnetd-tool --doctor; corosync-qdevice-tool --doctor; } | grep -e "cannot read" -e certutil'
-    check "dpkg finds every file as it was shipped" sh_inside '! dpkg -V corosync-qnetd corosync-qdevice | grep -v " /etc/default/corosync-qnetd$"'
+    for part in qnetd qdevice; do
+        check "the doctor of $part accepts the files of the C packages" doctor_lacks "$machine" corosync-$part-tool \
+            '(.code | IN("keys-unreadable", "no-permission", "no-database", "database-unusable", "no-certificate", "wrong-certificate"))
+                or (.remedy // "" | contains("certutil"))'
+    done
+    check "dpkg finds every file as it was shipped" sh_inside '! dpkg -V corosync-qnetd corosync-qdevice 2>&1 | grep -v " /etc/default/corosync-qnetd$"'
     check "the device stops in order" sh_inside 'systemctl stop corosync-qdevice; test "$(systemctl show -P Result corosync-qdevice)" = success'
     check "and starts" inside systemctl start corosync-qdevice
     soon "with the vote" is_connected

@@ -17,7 +17,7 @@ lan_up() {
     local n=0 name
     # A trial that has failed early has left its machines.
     lan_down
-    trap lan_down EXIT
+    trap 'keep_logs_if_aborted; lan_down' EXIT
     cat >"$work/names" <<'HOOK'
 printf '%s\n' '127.0.0.1 localhost' '10.0.0.1 server qnetd.example.org' '10.0.0.2 node1' '10.0.0.3 node2' '10.0.0.4 node3' \
     '10.0.0.1 qnetd1' '10.0.0.5 server2 qnetd2' '10.0.0.6 server3 qnetd3' >etc/hosts

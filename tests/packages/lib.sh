@@ -32,9 +32,39 @@ check() {
         failed=$((failed + 1))
         echo "FAILED  $what"
         printf '%s\n' "$out" | tail -n 15 | sed 's/^/        /'
+        keep_logs "$what" "$out"
     fi
 }
+
+# keep_logs WHAT OUTPUT: saves the whole output of a failed check, and the journal and processes of each running machine.
+keep_logs() {
+    local logs=${TEST_LOGS:-${here%/tests/packages}/target/test-logs} name
+    mkdir -p "$logs" && logs=$(mktemp -d "$logs/${work##*/}.$(date +%H%M%S).XXX") || return 0
+    printf '%s\n' "$@" >"$logs/check"
+    for name in $(ls "$SB_DIR" 2>/dev/null); do
+        cp "$SB_DIR/$name/log/console" "$logs/$name.console" 2>/dev/null
+        timeout 10 "$here/sysboot.sh" in "$name" sh -c 'journalctl --merge -o short-precise; ps axf' >"$logs/$name.journal" 2>&1 </dev/null
+    done
+    echo "        The logs are in $logs."
+}
+# Saves the logs if the script exits in the middle of a trial, as it does at its time limit. This belongs in the trap for EXIT,
+# because bash would delay a trap for TERM until the hanging command has ended.
+keep_logs_if_aborted() {
+    [ -z "${running_trial:-}" ] || [ $BASHPID != $$ ] || keep_logs "$running_trial was aborted"
+}
+
 fails() { ! "$@"; }
+
+# lacks PATTERN COMMAND...: the command succeeds, and no line of its output matches. "! COMMAND | grep" would also pass after a crash.
+lacks() {
+    local output
+    output=$("${@:2}") && ! grep -E -- "$1" <<<"$output"
+}
+# doctor_lacks MACHINE TOOL CONDITION: the doctor prints a report, and none of its findings meets this condition of jq.
+doctor_lacks() {
+    "$here/sysboot.sh" in "$1" sh -c '"$0" doctor --json | jq -en "$1"' "$2" \
+        "input.findings | length > 0 and (map(select(.severity != \"ok\") | select($3) | debug) == [])"
+}
 
 # run_trial COMMAND...: counts a failure if a trial returns an error, because its remaining checks have not run.
 run_trial() {
@@ -43,11 +73,14 @@ run_trial() {
 }
 
 # run_trials NAME...: runs these trials, or else those in $TRIALS, and fails if any check has failed.
+# tests/long turns each NAME into a test, so a trial must not depend on an earlier one.
 run_trials() {
     local trial start
     for trial in ${TRIALS:-$*}; do
         start=$SECONDS
+        running_trial=$trial
         run_trial "$trial"
+        running_trial=
         echo "        $trial took $((SECONDS - start)) s"
     done
     summary
@@ -72,7 +105,7 @@ up() { # NAME ROOT
     machine=$1
     # An interrupted run may have left it.
     down
-    trap down EXIT
+    trap 'keep_logs_if_aborted; down' EXIT
     "$here/sysboot.sh" up "$1" "$2"
 }
 inside() { "$here/sysboot.sh" in "$machine" "$@"; }

@@ -175,7 +175,7 @@ lost_node() {
     loses_power node1 2
     boots node1
     tries=120 soon "node1 returns at once" on node1 "$tool wait"
-    check "and is not announced as rejected" fails grep ClientRejected "$SB_DIR/server/upper/var/log/signals"
+    check "and is not announced as rejected" lacks ClientRejected cat "$SB_DIR/server/upper/var/log/signals"
     # The all-clear for a problem that has returned takes two minutes.
     sleep 130
     forget_news
