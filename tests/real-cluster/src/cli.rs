@@ -46,6 +46,13 @@ fn command() -> Command {
                 .value_name("NAME")
                 .help("Only scenarios whose name starts with NAME (see `real-cluster list`)"),
         )
+        .arg(
+            Arg::new("exact")
+                .long("exact")
+                .action(ArgAction::SetTrue)
+                .requires("scenario")
+                .help("Only the scenario whose whole name is NAME"),
+        )
         .arg(suite())
         .arg(number("jobs", "4", "Number of scenarios at a time"))
         .arg(
@@ -252,8 +259,12 @@ fn plan(words: &ArgMatches) -> Result<Plan> {
     let is_chosen = |suite: &Suite| text("suite") == Some(suite.name());
     let suite = Suite::ALL.into_iter().find(is_chosen);
     let minutes = words.get_one::<u32>("minutes");
+    let mut scenarios = chosen(text("scenario"), suite)?;
+    if words.get_flag("exact") {
+        scenarios.retain(|one| text("scenario") == Some(&one.name));
+    }
     Ok(Plan {
-        scenarios: chosen(text("scenario"), suite)?,
+        scenarios,
         pairings: pairings(text("pairing").context("no pairing")?)?,
         suite,
         jobs: count(words, "jobs")?,
@@ -401,17 +412,14 @@ mod tests {
         &runs("--suite quick") | &runs("--suite usual")
     }
 
-    /// Returns the runs of the release check, which takes its commands from this table.
     fn nightly_runs() -> BTreeSet<(String, Pairing)> {
-        let (_, table) = include_str!("../../README.md")
-            .split_once("## Longer campaigns")
-            .unwrap();
-        let rows = table
-            .lines()
-            .filter(|line| line.starts_with("| `") && !line.starts_with("| `search-"));
-        let commands = rows.filter_map(|row| row.split('`').nth(3));
-        let options = commands.filter_map(|it| it.strip_prefix("cargo xtask cluster run "));
-        options.flat_map(runs).collect()
+        &runs("--suite mixed") | &runs("--suite long")
+    }
+
+    #[test]
+    fn exact_name_selects_one_scenario() {
+        assert!(runs("--scenario isolate1 --pairing c-c").len() > 1);
+        assert_eq!(runs("--scenario isolate1 --pairing c-c --exact").len(), 1);
     }
 
     #[test]

@@ -393,6 +393,8 @@ impl Cluster {
 
     /// Copies the files of all hosts with their complete logs.
     pub fn save(&self, folder: &Path) -> Result<()> {
+        std::fs::create_dir_all(folder)?;
+        std::fs::write(self.folder.join("steps"), self.logs())?;
         let mut copy = Command::new("cp");
         copy.arg("-a").arg(&self.folder).arg(folder);
         process::finish(&mut copy, EVENT_TIMEOUT)?.success("cp")?;

@@ -100,12 +100,14 @@ fn play_all(
                     next(queue)
                 };
                 while let Some((scenario, pairing)) = next() {
+                    let name = format!("{}.{pairing}.{}", scenario.name, std::process::id());
+                    let keep = plan.keep.as_ref().map(|all| all.join(name));
                     let stage = Stage {
-                        run: folder,
+                        run: Some(folder),
                         programs,
                         pairing,
                         random: plan.random,
-                        keep: plan.keep.as_deref(),
+                        keep: keep.as_deref(),
                     };
                     let began = Moment::now();
                     let result = play(scenario, &stage);

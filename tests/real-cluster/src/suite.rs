@@ -1,4 +1,4 @@
-//! Divides the runs of the scenarios between `cargo xtask test` and the parts of `cargo xtask nightly`.
+//! Divides the runs of the scenarios between `cargo xtask test` and `cargo xtask nightly`.
 
 use crate::program::{Pairing, Side};
 use crate::scenario::Scenario;

@@ -207,8 +207,6 @@ impl Campaign {
                 "{fault}-{seconds:.1}-n{}-{}",
                 case.active, case.pairing
             ));
-            std::fs::create_dir_all(&keep)?;
-            std::fs::write(cluster.folder().join("steps"), cluster.logs())?;
             cluster.save(&keep)?;
         }
         let effect = effect?;

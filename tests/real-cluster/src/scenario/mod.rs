@@ -82,7 +82,7 @@ use crate::program::{Pairing, Programs, Side};
 use crate::reports;
 use crate::run_folder::RunFolder;
 use crate::votes::Votes;
-use anyhow::{Result, ensure};
+use anyhow::{Context as _, Result, ensure};
 use std::cmp::Reverse;
 use std::fmt;
 use std::path::Path;
@@ -109,8 +109,8 @@ type Play = Box<dyn Fn(&Stage<'_>) -> Result<Outcome> + Send + Sync>;
 /// Environment of a scenario.
 #[derive(Debug, Clone, Copy)]
 pub struct Stage<'a> {
-    /// Directory for the files of the test run.
-    pub run: &'a RunFolder,
+    /// Directory for the files of the test run. `None` in a dry run, which ends where it would create a cluster.
+    pub run: Option<&'a RunFolder>,
     /// Paths of the programs.
     pub programs: &'a Programs,
     /// The qdevice and the qnetd to use: ours or the C ones.
@@ -262,6 +262,19 @@ impl Scenario {
         }
     }
 
+    /// Returns whether the scenario makes sense with a pairing, which a dry run finds out.
+    #[must_use]
+    pub fn applies_to(&self, programs: &Programs, pairing: Pairing) -> bool {
+        let stage = Stage {
+            run: None,
+            programs,
+            pairing,
+            random: RandomRun::default(),
+            keep: None,
+        };
+        !self.play(&stage).is_ok_and(|outcome| outcome.is_left_out)
+    }
+
     /// Runs the scenario.
     pub fn play(&self, stage: &Stage<'_>) -> Result<Outcome> {
         (self.play)(stage)
@@ -298,7 +311,7 @@ impl Stage<'_> {
         conf: Conf,
         act: impl FnOnce(&mut Cluster, &mut Outcome) -> Result<()>,
     ) -> Result<Outcome> {
-        let mut cluster = Cluster::new(self.run, self.programs, self.pairing, conf)?;
+        let mut cluster = self.cluster(conf)?;
         let mut outcome = Outcome::default();
         let played = act(&mut cluster, &mut outcome)
             .and_then(|()| cluster.check())
@@ -306,13 +319,22 @@ impl Stage<'_> {
             .and_then(|()| reports::check(&cluster));
         match played {
             Ok(()) => Ok(outcome),
-            Err(error) => {
-                if let Some(folder) = self.keep {
-                    cluster.save(folder)?;
-                }
-                Err(error.context(Logs(cluster.logs())))
-            }
+            Err(error) => Err(self.with_logs(error, &cluster)),
         }
+    }
+
+    fn cluster(&self, conf: Conf) -> Result<Cluster> {
+        let run = self.run.context("a dry run has no cluster")?;
+        Cluster::new(run, self.programs, self.pairing, conf)
+    }
+
+    /// Saves the files of a failed cluster, and adds the end of its logs to the error.
+    fn with_logs(&self, error: anyhow::Error, cluster: &Cluster) -> anyhow::Error {
+        let saved = self.keep.map(|folder| match cluster.save(folder) {
+            Ok(()) => format!("The complete logs are in {}.", folder.display()),
+            Err(why) => format!("Cannot save the logs in {}: {why:#}", folder.display()),
+        });
+        error.context(Logs(cluster.logs() + &saved.unwrap_or_default()))
     }
 }
 

@@ -104,7 +104,7 @@ impl RandomRun {
     pub(super) fn numbers(self, scenario: &str) -> SplitMix64 {
         let random = || RandomState::new().build_hasher().finish();
         let seed = self.seed.unwrap_or_else(random);
-        println!("{scenario}: seed {seed}");
+        eprintln!("{scenario}: seed {seed}");
         SplitMix64::new(seed)
     }
 }

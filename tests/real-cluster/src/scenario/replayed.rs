@@ -1,7 +1,6 @@
 //! Worlds of the simulator. Real corosync must end as one of their simulations does.
 
-use super::{Logs, Outcome, Scenario, Stage};
-use crate::cluster::Cluster;
+use super::{Outcome, Scenario, Stage};
 use crate::conf::{Conf, Device};
 use crate::program::Side;
 use crate::replay::{play, playable, simulated};
@@ -108,7 +107,7 @@ fn replay(stage: &Stage<'_>, world: &Plan) -> Result<Outcome> {
         plan.c_servers = of_c.c_servers;
     }
     let conf = Conf::of_nodes(u32::try_from(plan.nodes)?, Device::default());
-    let mut cluster = Cluster::new(stage.run, stage.programs, stage.pairing, conf)?;
+    let mut cluster = stage.cluster(conf)?;
     let error = match play(&mut cluster, &plan) {
         Ok(real) if simulated(&plan).any(|verdict| verdict == real) => {
             if stage.random.seed.is_some() {
@@ -122,8 +121,5 @@ fn replay(stage: &Stage<'_>, world: &Plan) -> Result<Outcome> {
         }
         Err(error) => error,
     };
-    if let Some(folder) = stage.keep {
-        cluster.save(folder)?;
-    }
-    Err(error.context(Logs(cluster.logs())))
+    Err(stage.with_logs(error, &cluster))
 }
