@@ -17,9 +17,16 @@ jobs:
     container:
       image: rust:1.95-bookworm
       options: --privileged --init
-    timeout-minutes: 40
+    timeout-minutes: 60
     steps:
       - uses: actions/checkout@v4
       - run: git config --global --add safe.directory "$PWD"
       - run: rustup component add clippy rustfmt
       - run: .ci/run
+      - if: failure()
+        run: tar --ignore-failed-read -czf logs.tar.gz target/test-logs
+      - if: failure()
+        uses: actions/upload-artifact@v4
+        with:
+          name: logs-ci
+          path: logs.tar.gz

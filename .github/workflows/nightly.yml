@@ -1,4 +1,4 @@
-# Runs `cargo xtask nightly`. The release check is one job, so that all its parts test the same packages.
+# Runs each stage of the release check, and the searches, on a machine of its own.
 name: Nightly
 
 on:
@@ -7,7 +7,8 @@ on:
   workflow_dispatch:
   workflow_call:
     inputs:
-      group:
+      without:
+        description: A stage to leave out
         type: string
         required: true
 
@@ -19,17 +20,30 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        group: ${{ fromJSON(inputs.group && format('["{0}"]', inputs.group) || '["check", "search"]') }}
+        stage: [source, cluster, compare, packages, guides, containers, clone, search]
+        exclude:
+          - stage: ${{ inputs.without || 'none' }}
     runs-on: ubuntu-latest
     # The campaigns know the C programs of Debian 12. They create namespaces and boot systemd.
     container:
       image: rust:1.95-bookworm
       options: --privileged --init
-    timeout-minutes: 360
+    timeout-minutes: ${{ matrix.stage == 'search' && 360 || 120 }}
     steps:
       - uses: actions/checkout@v4
         with:
           # Earlier releases are built from their commits.
           fetch-depth: 0
       - run: git config --global --add safe.directory "$PWD"
-      - run: cargo xtask nightly ${{ matrix.group }}
+      # xtask would otherwise compile these tools.
+      - uses: taiki-e/install-action@v2
+        with:
+          tool: cargo-nextest,cargo-deny,cargo-semver-checks
+      - run: cargo xtask nightly ${{ matrix.stage }}
+      - if: always()
+        run: tar --ignore-failed-read -czf logs.tar.gz target/test-logs target/nextest fuzz/artifacts
+      - if: always()
+        uses: actions/upload-artifact@v4
+        with:
+          name: logs-${{ matrix.stage }}
+          path: logs.tar.gz

@@ -16,7 +16,7 @@ jobs:
   check:
     uses: ./.github/workflows/nightly.yml
     with:
-      group: check
+      without: search
 
   # This job runs the build scripts of other people's crates, so it does not get the key.
   build:

@@ -17,7 +17,8 @@ start() {
         command -v $program >/dev/null || skip "$program is not installed"
     done
     cd "$project" && mkdir -p target/harmless || exit
-    tests=$(cargo test --quiet --locked --workspace --all-features --no-run --message-format=json --test daemon --test loopback --test programs |
+    tests=$(cargo test --quiet --locked --workspace --all-features --no-run --message-format=json \
+        --test daemon --test loopback --test programs --test long |
         sed -n 's/.*"executable":"\([^"]*\/deps\/[^"]*\)".*/\1/p' | grep .) || exit
     exec unshare -m -n -i -p -f --kill-child "$project/tests/packages/harmless.sh" "$programs" copy "$tests"
 }
@@ -211,6 +212,25 @@ release_scripts() {
     INSIDE=1 check "it ignores INSIDE" unshare -m sh -c '"$@"; ! mountpoint /etc/corosync' - $make /srv/release /tmp/stored
 }
 
+long_tests() { # TEST_PROGRAM
+    local stage long=(/run/bin/deps/long --ignored)
+    local -x CARGO_HOME=/run/cargo
+    enter_clone "$project"
+    # From there, it runs the stand-ins in /run/bin, with which some of its tests fail.
+    install -D "$1" "${long[0]}"
+    for stage in source search; do
+        check "the long tests of the stage $stage" harmless says 'filtered out' "${long[@]}" $stage::
+    done
+    check "their list has only lines that nextest accepts" sh -c '"$0" --list >/run/list && ! grep -v "^[^ ]*: test$" /run/list' "${long[0]}"
+    check "a long test passes" passes "${long[@]}" source::sim-worlds
+    check "it fails if it hangs and is terminated" harmless interrupted TERM cargo "${long[@]}" source::sim-worlds
+    check "and keeps its log" ls target/test-logs/source.sim-worlds.*/output
+    stand_in /run/skipping/cargo 'echo "skip  something: a tool is missing"'
+    local PATH=/run/skipping:$PATH
+    check "one that skips is ignored" says '0 passed; 0 failed; 1 ignored' "${long[@]}" source::sim-worlds
+    NEXTEST=1 check "but fails in the release check" says '0 passed; 1 failed' "${long[@]}" source::sim-worlds
+}
+
 tasks() {
     local task policy=/usr/sbin/policy-rc.d
     local -x CARGO_HOME=/run/cargo
@@ -222,8 +242,8 @@ tasks() {
         # shellcheck disable=SC2086
         interrupts mmdebstrap xtask $task
     done
-    # With stand-ins, some parts fail, and those that need the packages are skipped.
-    check "xtask nightly" harmless says '`sim-worlds` | passed' xtask nightly --minutes 0
+    # With stand-ins, the packages for the second stage cannot be built.
+    check "xtask nightly" harmless says '<== source: done' xtask nightly source cluster
     rm /run/bin/xz
     # shellcheck disable=SC2086
     for task in 'test --all' 'packages rpm --build-only' 'repository KEY' release; do interrupts apt-get xtask $task; done
@@ -299,11 +319,12 @@ case $$:${2:-} in
 1:inside)
     [ -d /layers/etc ] || exit
     install -m 666 /dev/null /run/alarms
-    live_machine "$3"
+    live_machine "$(grep -v /deps/long- <<<"$3")"
     stand_ins "$4"
     builds
     container
     release_scripts
+    long_tests "$(grep /deps/long- <<<"$3")"
     tasks
     exit $failed
     ;;

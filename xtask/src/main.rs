@@ -24,6 +24,7 @@ mod sbom;
 mod scripts;
 mod selection;
 mod setup;
+mod shipped;
 mod sizes;
 mod skips;
 mod source;
@@ -113,10 +114,7 @@ fn main() -> ExitCode {
             Ok(results) => return conclude(results),
             Err(why) => Err(why),
         },
-        Task::Nightly(options) => match nightly::run(&root, &options) {
-            Ok(code) => return code,
-            Err(why) => Err(why),
-        },
+        Task::Nightly(options) => nightly::run(&root, &options),
         Task::Build => testing::build_programs(&root),
         Task::Gates => return conclude(gates::run(&root)),
         Task::Library { release } => library::check(&root, release.as_deref()),
@@ -126,10 +124,7 @@ fn main() -> ExitCode {
         Task::Cluster { words } => cluster(&root, &words),
         Task::Man => cargo(&root, &["run", "-q", "-p", "manuals"]),
         Task::Dist => dist(&root),
-        Task::Packages { kind, build_only } => match packages(&root, kind, build_only) {
-            Ok(code) => return code,
-            Err(why) => Err(why),
-        },
+        Task::Packages { kind, build_only } => packages(&root, kind, build_only),
         Task::Repository { key } => repository(&root, &key),
         Task::Release(options) => release(&root, &options),
         Task::Setup => setup::install_or_name(&setup::ALL),
@@ -173,14 +168,14 @@ fn dist(root: &Path) -> Outcome {
 }
 
 /// Builds packages of the last commit. Unless that is all, runs their part of the release check.
-fn packages(root: &Path, kind: PackageKind, build_only: bool) -> Result<ExitCode, String> {
+fn packages(root: &Path, kind: PackageKind, build_only: bool) -> Outcome {
     require_namespaces("packages")?;
-    let part = |name| nightly::run(root, &nightly::Options::again(name));
+    let part = |name| nightly::run(root, &nightly::Options::only(name));
     let (path, needs): (_, &[&[setup::Need]]) = match (kind, build_only) {
-        (PackageKind::Deb, false) => return part("packages-deb"),
-        (PackageKind::Rpm, false) => return part("packages-rpm"),
-        (PackageKind::Clone, false) => return part("packages-clone"),
-        (PackageKind::Container, _) => return part("packages-container"),
+        (PackageKind::Deb, false) => return part("packages::deb"),
+        (PackageKind::Rpm, false) => return part("packages::rpm"),
+        (PackageKind::Clone, false) => return part("clone"),
+        (PackageKind::Container, _) => return part("containers::container"),
         (PackageKind::Deb, true) => ("dist/build-in-root", &[setup::DEB]),
         (PackageKind::Rpm, true) => (
             "tests/packages/rpm.sh",
@@ -195,7 +190,7 @@ fn packages(root: &Path, kind: PackageKind, build_only: bool) -> Result<ExitCode
     } else {
         build.arg(dist::make(root)?.path);
     }
-    run::status_of(build, path).map(|()| ExitCode::SUCCESS)
+    run::status_of(build, path)
 }
 
 /// Builds the packages of the last commit, and makes signed repositories of them.
@@ -254,7 +249,6 @@ fn release(root: &Path, options: &ReleaseOptions) -> Outcome {
         let text = "commit the public names of this release, then run this again";
         return Err(format!("release: {text}:\n{changed}"));
     }
-    nightly::name_unproven(root)?;
     setup::install_or_name(&[setup::DEB])?;
     let tarball = dist::make(root)?;
     // This check is offline, so it needs the crates that the tarball has downloaded.
@@ -288,6 +282,10 @@ fn cluster(root: &Path, words: &[String]) -> Outcome {
     testing::build_programs(root)?;
     let mut cluster = Command::new(beside_xtask("real-cluster")?);
     cluster.current_dir(root).args(words);
+    let runs_scenarios = words.first().is_some_and(|word| word == "run");
+    if runs_scenarios && !words.iter().any(|word| word.starts_with("--keep")) {
+        cluster.args(["--keep", testing::LOGS]);
+    }
     run::status_of(cluster, "real-cluster")
 }
 
@@ -309,7 +307,6 @@ mod tests {
             "test --all --rest",
             "packages",
             "nightly --lists",
-            "nightly --status --again",
         ] {
             assert!(parse(line).is_err(), "{line}");
         }

@@ -131,16 +131,6 @@ impl Results {
         }
     }
 
-    /// Like [`conclude`](Self::conclude), but also fails if a check was skipped.
-    pub(crate) fn conclude_strictly(&self) -> ExitCode {
-        let code = self.conclude();
-        if self.skipped == 0 {
-            code
-        } else {
-            ExitCode::FAILURE
-        }
-    }
-
     /// Returns the reasons for skips, the failed checks and the closing line.
     pub(crate) fn summary(&self) -> String {
         let mut text = String::new();
@@ -231,7 +221,7 @@ impl Reader for TestReader {
 }
 
 /// Returns name and reason in `skip  NAME: REASON`. The line of an unfinished test may come first.
-pub(crate) fn skipped(line: &str) -> Option<(&str, &str)> {
+fn skipped(line: &str) -> Option<(&str, &str)> {
     line.split_once("skip  ")?.1.split_once(": ")
 }
 
@@ -249,7 +239,7 @@ fn ignored(line: &str) -> Option<(&str, &str)> {
 }
 
 /// Returns the count in `test result: ok. 12 passed; 0 failed; …`.
-pub(crate) fn passed(line: &str) -> Option<usize> {
+fn passed(line: &str) -> Option<usize> {
     let (_, counts) = line.strip_prefix("test result: ")?.split_once(". ")?;
     counts.split_once(" passed;")?.0.parse().ok()
 }

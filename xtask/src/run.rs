@@ -187,28 +187,15 @@ pub(crate) fn step(name: &str, part: impl FnOnce() -> Outcome) -> Outcome {
 }
 
 /// Runs a step, and prints its result and duration. The line has the name, because steps run beside each other.
+#[expect(
+    clippy::disallowed_methods,
+    reason = "reports how long a step took, decides nothing"
+)]
 fn timed(name: &str, part: impl FnOnce() -> Outcome) -> Outcome {
-    let clock = Clock::start();
+    let clock = std::time::Instant::now();
     let outcome = part();
     let result = if outcome.is_ok() { "done" } else { "FAILED" };
     let seconds = clock.elapsed().as_secs_f64();
     println!("<== {name}: {result} in {seconds:.1} s");
     outcome
-}
-
-/// Measures the duration of a step.
-pub(crate) struct Clock(std::time::Instant);
-
-impl Clock {
-    #[expect(
-        clippy::disallowed_methods,
-        reason = "reports how long a step took, decides nothing"
-    )]
-    pub(crate) fn start() -> Self {
-        Self(std::time::Instant::now())
-    }
-
-    pub(crate) fn elapsed(&self) -> Duration {
-        self.0.elapsed()
-    }
 }

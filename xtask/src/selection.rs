@@ -57,6 +57,9 @@ const SLOW: &[&str] = &[
 /// Packages whose other test programs compute for long. They are built with the profile `simulation`.
 const SIMULATIONS: &[&str] = &["sim", "model", "votequorum"];
 
+/// Test program of `cargo xtask nightly`.
+pub(crate) const LONG: &str = "long";
+
 /// Arguments of `cargo test`.
 pub(crate) type Selection = Vec<String>;
 
@@ -136,12 +139,12 @@ impl OtherTargets {
 
 /// Returns the option that selects a target of `cargo metadata`.
 ///
-/// `None` if the target has no tests, or belongs to the quick run.
+/// `None` if the target has no tests, or belongs to the quick run or to `cargo xtask nightly`.
 fn option_unless_quick(target: &Value) -> Option<String> {
     let (kind, name) = (target["kind"][0].as_str()?, target["name"].as_str()?);
     let is_listed = COMPUTING.contains(&name) || PROGRAMS.contains(&name);
     let is_quick = kind == "lib" || (kind == "test" && is_listed);
-    if is_quick || target["test"] == false {
+    if is_quick || name == LONG || target["test"] == false {
         return None;
     }
     Some(format!("--{kind}={name}"))
@@ -188,6 +191,7 @@ mod tests {
                 target("bin", "daemon"),
                 target("test", "daemon"),
                 target("test", "new"),
+                target("test", LONG),
                 { "kind": ["example"], "name": "untested", "test": false },
             ] },
             { "name": "sim", "targets": [target("test", "sample"), target("test", "worlds")] },

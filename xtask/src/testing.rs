@@ -49,6 +49,9 @@ This was the quick run. `cargo xtask test --all` adds:
     all other tests of the simulator and the model checker, and those of the test tools
     all other scenarios on real corosync, Pacemaker, and the installed packages";
 
+/// Directory for the logs of failed scenarios.
+pub(crate) const LOGS: &str = "target/test-logs";
+
 /// Least number of tests that run at a time. Most tests wait for daemons, so one per processor leaves a small machine idle.
 const TEST_THREADS: usize = 4;
 
@@ -95,7 +98,7 @@ fn quick(root: &Path, results: &mut Results) -> Outcome {
     if !results.check("build of programs and tests", build) {
         return Ok(());
     }
-    let scenarios = scenarios("quick")?;
+    let scenarios = scenarios(root, "quick")?;
     // Some unit tests have timeouts, so they get fewer threads instead of a low priority.
     let mut units = cargo_command(root, &["test"]);
     let threads = processors().div_ceil(2);
@@ -131,7 +134,7 @@ fn rest(root: &Path, results: &mut Results) -> Outcome {
         &selection::test_tools(),
         results,
     );
-    let mut scenarios = scenarios("usual")?;
+    let mut scenarios = scenarios(root, "usual")?;
     scenarios.args(["--idle-jobs", "12"]);
     let mut trial = package_script(root, "quick")?;
     trial.args(beside_xtask("xtask")?.parent());
@@ -221,9 +224,10 @@ fn prepare_tests(tests: &mut Command, selection: &[String], threads: usize) {
     }
 }
 
-fn scenarios(suite: &str) -> Result<Command, String> {
+fn scenarios(root: &Path, suite: &str) -> Result<Command, String> {
     let mut scenarios = Command::new(beside_xtask("real-cluster")?);
     scenarios.args(["run", "--suite", suite, "--jobs", "6"]);
+    scenarios.arg("--keep").arg(root.join(LOGS));
     Ok(scenarios)
 }
 

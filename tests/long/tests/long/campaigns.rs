@@ -1,0 +1,114 @@
+//! Long tests that consist of a single command. [`Test::new`] explains the variables.
+
+use crate::test::{Stage, Test};
+
+/// Checks that need no packages.
+const SOURCE: &[(&str, &str)] = &[
+    // A sample for the budgets in tests/sim/budgets.txt. Further worlds belong in the search.
+    (
+        "sim-worlds",
+        "cargo run --profile campaign -p sim -- --worlds 1000",
+    ),
+    // Worlds that have led to a finding.
+    (
+        "sim-findings",
+        "for it in 6016 37217; do cargo run --profile campaign -p sim -- --with lists --from $it --worlds 1; done",
+    ),
+    // The world of each known fault must pass without that fault, and fail with it.
+    ("sim-take-back", "tests/sim/take-back/run.sh"),
+    ("model-states", "cargo run --profile campaign -p model"),
+    // The tools and daemons of each release, mixed with today's.
+    (
+        "releases-programs",
+        "for it in $(ls tests/released/reports); do tests/released/beside.sh $it; done",
+    ),
+    (
+        "library",
+        "cargo semver-checks --version || cargo install --locked cargo-semver-checks
+        cargo xtask library",
+    ),
+    (
+        "advisories",
+        "cargo deny --version || cargo install --locked cargo-deny
+        cargo deny check advisories",
+    ),
+    // The Cockpit pages in all their states and with many clusters, and votes while D-Bus clients do not read.
+    (
+        "dbus",
+        r#"mkdir -p target/pictures
+        export COCKPIT_PICTURES="$PWD/target/pictures" COCKPIT_CLUSTERS=1000 FLOOD_CLIENTS=2500
+        cargo xtask test --test dbus -- pictures flood --test-threads 1"#,
+    ),
+];
+
+/// Comparisons with the latest release and the C version, and the load test.
+const COMPARE: &[(&str, &str)] = &[
+    (
+        "latest-release",
+        r#"JOBS=9 RESULTS="$TEST_LOGS/compared" tests/released/compare.sh "$(tests/released/latest.sh)" "$PROGRAMS""#,
+    ),
+    // Outages of 1 to 15 s under Pacemaker. One that looks worse than with C gets up to ten runs on each side, all of which count.
+    (
+        "outages",
+        r#""$BUILT/real-cluster" outages --repeat 1 --programs "$PROGRAMS" --keep "$TEST_LOGS""#,
+    ),
+    (
+        "reboots",
+        r#""$BUILT/real-cluster" outages --fault reboot --seconds 3-15 --pairing ours-ours --programs "$PROGRAMS" --keep "$TEST_LOGS""#,
+    ),
+    // Each range starts at a seed that has led to a finding.
+    (
+        "differential",
+        r#"for it in 231 293 1303 1330 1632 1683; do
+            COROSYNC_QNETD="$PROGRAMS/corosync-qnetd" "$BUILT/differential" --algorithm all --seeds $it..$((it + 20))
+        done"#,
+    ),
+    (
+        "many-clients",
+        r#"for it in load real tls hostile; do "$BUILT/bench" $it --only ours --rounds 1 --ours "$PROGRAMS/corosync-qnetd"; done"#,
+    ),
+];
+
+/// Searches for new faults. Each repeats its command until it fails or its time is up.
+const SEARCH: &[(&str, &str)] = &[
+    ("sim-worlds", "cargo run --profile campaign -p sim -- --from $SEED --worlds 2000"),
+    // The list of arbiters changes at any time.
+    ("sim-lists", "cargo run --profile campaign -p sim -- --from $SEED --worlds 2000 --with lists"),
+    ("sim-short-fault", "cargo run --profile campaign -p sim -- --from $SEED --worlds 2000 --short-fault"),
+    // Random calls after which the guards of node and arbiter allow split brain.
+    ("guards", "GUARD_FROM=$SEED GUARD_WALKS=5000 cargo test --profile campaign -p model --test guards walk"),
+    // Harmful orders and interruptions of `join`, `arbiters set` and `remove`, wrong verdicts, and fixes that fail.
+    ("planner", "PLANNER_FROM=$SEED cargo xtask test --lib -- commands_reach verdict_holds"),
+    // Another version may create other mutants than those in tests/mutants/survivors.txt.
+    ("mutants", "cargo mutants --version || cargo install --locked cargo-mutants@27.1.0
+        tests/mutants/run.sh --re '^libqdevice/src/[a-z]*/guard/' --sharding round-robin --shard $(($SEED % 150))/150"),
+    ("fuzz", "rustup run nightly rustc --version || rustup toolchain install nightly --profile minimal --no-self-update
+        cargo fuzz --version || cargo install --locked cargo-fuzz
+        fuzz/all.sh 20"),
+    ("differential", r#"COROSYNC_QNETD="$PROGRAMS/corosync-qnetd" "$BUILT/differential" --algorithm all --seeds $SEED..$(($SEED + 200))"#),
+    // Certificate programs that are killed at random moments. A failure depends on timing, so it has no seed.
+    ("kills", "CERTUTIL_KILLS=5 cargo xtask test --test programs killed"),
+    // Steps after which real corosync differs from our model of votequorum.
+    ("votequorum", r#""$BUILT/real-cluster" votequorum --seed $SEED --sequences 100 --keep "$TEST_LOGS""#),
+    // Worlds that end differently on real corosync than in the simulator.
+    ("replay", r#""$BUILT/real-cluster" run --scenario replay-whole --pairing all --repeat 2 --jobs 8 --programs "$PROGRAMS" --keep "$TEST_LOGS""#),
+    ("faults", r#""$BUILT/real-cluster" run --scenario random-faults --pairing ours-ours --seed $SEED --jobs 5 \
+            --programs "$PROGRAMS" --keep "$TEST_LOGS""#),
+    // Arbiters are added, removed, replaced and renamed while nodes, arbiters and the network fail.
+    ("changes", r#"seq $SEED $(($SEED + 5)) | xargs -P 6 -n 1 "$BUILT/real-cluster" run --scenario arbiters-change --pairing ours-ours \
+            --programs "$PROGRAMS" --keep "$TEST_LOGS" --minutes 10 --seed"#),
+];
+
+pub(crate) fn all() -> Vec<Test> {
+    let mut tests = Vec::new();
+    for (stage, commands) in [
+        (Stage::Source, SOURCE),
+        (Stage::Compare, COMPARE),
+        (Stage::Search, SEARCH),
+    ] {
+        for (name, command) in commands {
+            tests.push(Test::new(stage, name, command));
+        }
+    }
+    tests
+}

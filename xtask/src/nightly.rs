@@ -1,0 +1,144 @@
+//! `cargo xtask nightly`: prepares each stage of `tests/long`, and passes it to cargo-nextest.
+
+use crate::run::{Outcome, fail_if_any, status_of, step};
+use crate::{machine, selection, setup, shipped, testing};
+use clap::Args;
+use std::path::Path;
+use std::process::Command;
+
+/// Stages of the release check. The name of a long test starts with its stage.
+const CHECK: [&str; 7] = [
+    "source",
+    "cluster",
+    "compare",
+    "packages",
+    "guides",
+    "containers",
+    "clone",
+];
+
+/// Stages that are not part of the release check.
+const OTHERS: [&str; 2] = ["search", "ci"];
+
+#[derive(Debug, PartialEq, Eq, Args)]
+pub(crate) struct Options {
+    /// A stage, the start of a test's name, or check for all stages of the release check
+    #[arg(value_name = "NAME", default_values = ["check", "search"])]
+    names: Vec<String>,
+    /// Time after which a search starts no further round
+    #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u64).range(..=120))]
+    minutes: u64,
+    /// Only list the tests
+    #[arg(long)]
+    list: bool,
+    /// Options of cargo nextest
+    #[arg(value_name = "OPTION", last = true)]
+    nextest: Vec<String>,
+}
+
+impl Options {
+    pub(crate) fn only(name: &str) -> Self {
+        Self {
+            names: vec![name.to_owned()],
+            minutes: 0,
+            list: false,
+            nextest: Vec::new(),
+        }
+    }
+}
+
+/// Runs or lists the selected tests. A failed stage does not stop the others.
+pub(crate) fn run(root: &Path, options: &Options) -> Outcome {
+    setup::install_or_name(&[setup::BUILD])?;
+    if !machine::succeeds(env!("CARGO"), &["nextest", "--version"]) {
+        crate::run::cargo(root, &["install", "cargo-nextest"])?;
+    }
+    let mut failures = Vec::new();
+    for name in options.names.iter().flat_map(|name| expand(name)) {
+        if let Err(why) = step(&name, || run_tests(root, &name, options)) {
+            failures.push(format!("{name}: {why}"));
+        }
+    }
+    fail_if_any(&failures)
+}
+
+/// Returns the prefixes of test names that an argument stands for. Without a stage, it refers to `source`.
+fn expand(name: &str) -> Vec<String> {
+    let stage = stage_of(name);
+    if name == "check" {
+        CHECK.map(String::from).to_vec()
+    } else if CHECK.contains(&stage) || OTHERS.contains(&stage) {
+        vec![name.to_owned()]
+    } else {
+        vec![format!("source::{name}")]
+    }
+}
+
+fn stage_of(name: &str) -> &str {
+    name.split_once("::").map_or(name, |(stage, _)| stage)
+}
+
+fn run_tests(root: &Path, name: &str, options: &Options) -> Outcome {
+    let stage = stage_of(name);
+    let mut nextest = Command::new(env!("CARGO"));
+    nextest
+        .current_dir(root)
+        .args(["nextest", if options.list { "list" } else { "run" }])
+        .args(selection::workspace(&[
+            "--locked",
+            "--test",
+            selection::LONG,
+        ]))
+        .args(["--profile=long", "--run-ignored=all"])
+        .arg(format!("--filterset=test(/^{name}/)"))
+        .args(&options.nextest)
+        .env("PATH", machine::path())
+        .env("SEARCH_MINUTES", options.minutes.to_string())
+        .env_remove("NEXTEST_RETRIES")
+        .env_remove("SHIPPED");
+    if !options.list {
+        install_packages(stage)?;
+        // These stages compile the programs that they test.
+        if !["source", "clone", "ci"].contains(&stage) {
+            shipped::build(root)?;
+            nextest.env("SHIPPED", root.join(shipped::FOLDER));
+        }
+        testing::build_programs(root)?;
+    }
+    status_of(nextest, "cargo nextest")
+}
+
+fn install_packages(stage: &str) -> Outcome {
+    let mut needs = setup::ALL.to_vec();
+    match stage {
+        "search" => needs.push(setup::FUZZER),
+        "packages" | "guides" | "containers" | "clone" => {
+            needs.extend([
+                setup::DEB_TRIALS,
+                setup::SIGNING,
+                setup::RPM,
+                setup::RELEASE_TRIALS,
+            ]);
+        }
+        _ => {}
+    }
+    setup::install_or_name(&needs)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn expands_check_and_short_names() {
+        assert_eq!(expand("check"), CHECK);
+        assert_eq!(expand("sim"), ["source::sim"]);
+        assert_eq!(expand("search::fuzz"), ["search::fuzz"]);
+    }
+
+    #[test]
+    fn workflow_runs_every_stage() {
+        let workflow = include_str!("../../.github/workflows/nightly.yml");
+        assert!(workflow.contains(&format!("stage: [{}, search]", CHECK.join(", "))));
+    }
+}
