@@ -15,14 +15,15 @@ use std::path::{Path, PathBuf};
 use tokio::task::{JoinHandle, spawn_blocking};
 use tokio::time::timeout;
 
-/// Contents of the file. A thread writes them, because a slow disk must not delay a vote.
+/// Contents of the file that stores the server ids and the agreement. The file is written on a separate thread, so that a slow disk cannot
+/// delay a vote.
 pub(crate) struct LastServers {
     list: client::LastServers,
     /// `None` if the file is disabled.
     path: Option<PathBuf>,
     /// The write that is in progress.
     writing: Option<(JoinHandle<io::Result<()>>, Change)>,
-    /// A change made after the current write started, which needs another write.
+    /// A change that still has to be written, because it was made after the current write started.
     unwritten: Option<Change>,
     error: Option<String>,
 }
@@ -30,12 +31,12 @@ pub(crate) struct LastServers {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Change {
     Server,
-    /// A change of the agreement. The node must be notified when it is on disk.
+    /// The agreement has changed. The node must be notified once the new agreement is on disk.
     Agreement,
 }
 
 impl LastServers {
-    /// Reads the file. A file that is missing or cannot be used counts as empty.
+    /// Reads the file. A missing or unusable file is treated as empty.
     pub(crate) fn read(path: &str, cluster: &ClusterName) -> Self {
         let path = Some(PathBuf::from(path)).filter(|path| !path.as_os_str().is_empty());
         let read = |path| {
@@ -55,7 +56,7 @@ impl LastServers {
         }
     }
 
-    /// Ties the contents to the addresses of this node, or discards them if they were stored under other addresses.
+    /// Records this node's addresses. Discards the stored servers and agreement if the file was written by a node with entirely different addresses.
     pub(crate) fn bind(&mut self, cmap: &CmapSnapshot, node: NodeId) {
         let before = self.list.clone();
         if self.list.bind(cmap, node) {
@@ -90,7 +91,7 @@ impl LastServers {
         }
     }
 
-    /// Returns the id of the server that last gave this node the vote at `host`.
+    /// Returns the id of the server that last gave this node the vote under the host name `host`.
     pub(crate) fn id(&self, host: &str) -> Option<u64> {
         self.list.id(host)
     }
@@ -137,7 +138,7 @@ impl LastServers {
         self.writing = Some((task, change));
     }
 
-    /// Waits until an agreement is stored. Returns false if that has failed. Cancel safe.
+    /// Waits until an agreement has been written to disk, and returns whether the write succeeded. This method is cancel safe.
     pub(crate) async fn agreement_stored(&mut self) -> bool {
         loop {
             let Some((task, change)) = &mut self.writing else {

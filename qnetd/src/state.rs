@@ -31,7 +31,7 @@ pub(crate) struct StateFile {
 /// Why the state file or the file with the id cannot be used.
 #[derive(Debug, thiserror::Error)]
 enum StateError {
-    /// The message contains the file's name and says what was done with the file.
+    /// The file is unusable. The value is a complete message, including the file name and what was done with the file.
     #[error("{0}")]
     Unusable(String),
     #[error("Can't delete {}: {}", .0.display(), Numbered(.1))]
@@ -43,9 +43,10 @@ enum StateError {
 }
 
 impl StateFile {
-    /// Returns the state file of the settings. `None` if it is disabled.
+    /// Returns the state file configured in `settings`, or `None` if the file is disabled.
     ///
-    /// Must be called before this server creates its lock file and its local socket.
+    /// This must be called before the server creates its lock file and local socket, because it inspects what the previous server left at those
+    /// paths.
     pub(crate) fn new(settings: &QnetdSettings, database: Option<PathBuf>) -> Option<Self> {
         if settings.state_file.is_empty() {
             return None;
@@ -57,10 +58,10 @@ impl StateFile {
         })
     }
 
-    /// Reads the file and deletes it, because its votes are correct only for this start.
+    /// Reads the saved state and deletes the file, so that a later start cannot load outdated votes.
     ///
-    /// Returns `None` if the file is missing, damaged, of an unknown version, from before a reboot or not known to belong to
-    /// this identity. The server then does not know which nodes still have a vote.
+    /// Returns `None` if the file is missing, is damaged, has an unknown version, predates a reboot, or may have been saved under another
+    /// identity. The server then does not know which nodes still have a vote.
     fn take(&self, identity: Option<u64>) -> Option<Memory> {
         match self.read_and_delete() {
             Ok(Some(memory)) if !self.is_own(&memory, identity) => {
@@ -83,8 +84,8 @@ impl StateFile {
 
     /// Whether the state was saved under this identity, and the certificate database has not changed since.
     ///
-    /// Certificates that were moved or restored may have been used to grant votes on another machine. Checking the file times also covers
-    /// state from older releases, which did not record the identity.
+    /// A changed database may have been moved or restored from another machine, where a server with the same certificates may have granted
+    /// votes. Older releases did not record the identity, so their state is checked by the database's timestamps alone.
     fn is_own(&self, memory: &Memory, identity: Option<u64>) -> bool {
         let is_in_place = |dir: &Path| {
             let files = Database::files(dir).into_iter().flatten();
@@ -120,8 +121,8 @@ impl StateFile {
 
     /// Waits until the disk responds, so that [`save`](Self::save) will not block. Returns `None` on a timeout.
     ///
-    /// The server must keep answering nodes in the meantime. Exiting would not help, because a process cannot terminate while one of its
-    /// threads is blocked on a disk, and systemd would not start its replacement.
+    /// The server must keep answering nodes during this wait. Exiting early would not help: a process cannot terminate while one of its threads
+    /// is blocked on disk I/O, so systemd would not start a new server.
     pub(crate) async fn when_writable(self) -> Option<Self> {
         let (sender, mut done) = oneshot::channel();
         let probe = self.path.with_extension("probe");
@@ -147,10 +148,9 @@ impl StateFile {
         }
     }
 
-    /// Writes the file at a clean stop. Errors are only logged, because the next start can do without
-    /// it.
+    /// Writes the state file at a clean stop. Errors are only logged, because the server can start without the file.
     ///
-    /// Does not sync, because the file is not used after a power failure.
+    /// The file is not synced to disk. Syncing only matters after a power failure, and the file is ignored after any reboot.
     pub(crate) fn save(&self, memory: &Memory) {
         if let Err(error) = stored_file::replace(&self.path, PRIVATE, |file| memory.write(file)) {
             tell!(
@@ -181,8 +181,8 @@ fn remedy(error: &io::Error) -> &'static str {
 
 /// Returns when the previous server started and stopped, or `None` if there has been no clean stop since the machine booted.
 ///
-/// The start time is that of the lock file, which does not survive a reboot. The stop time is the modification time of the socket's
-/// directory, because only a clean stop removes the socket.
+/// The start time is the modification time of the lock file, which does not survive a reboot. The stop time is the modification time of the
+/// socket's directory. Only a clean stop removes the socket, and removing it updates that time.
 fn last_run(settings: &QnetdSettings) -> Option<(SystemTime, Time)> {
     let started = changed(Path::new(&settings.lock_file))?;
     let socket = Path::new(&settings.local_socket_file);
@@ -196,9 +196,9 @@ fn changed(path: &Path) -> Option<SystemTime> {
     fs::metadata(path).and_then(|found| found.modified()).ok()
 }
 
-/// Whether a file was neither written nor renamed after a moment.
+/// Whether the file has been neither written nor renamed since `moment`.
 ///
-/// Uses the time of the last status change, because a copy or an archive can keep the time of the last write.
+/// This checks ctime rather than mtime, because copying a file or extracting it from an archive can preserve an old mtime.
 fn is_unchanged_since(path: &Path, moment: Time) -> bool {
     let age = i64::try_from(clock::now().since(moment)).unwrap_or(i64::MAX);
     let limit = clock::wall_now().timestamp_millis().saturating_sub(age);
@@ -208,7 +208,7 @@ fn is_unchanged_since(path: &Path, moment: Time) -> bool {
     })
 }
 
-/// Loads the [server id](server_id) and the [saved votes](StateFile::take). Either is `None` if the disk does not respond in time.
+/// Loads the [server id](server_id) and the [saved votes](StateFile::take). A value that cannot be read from disk in time is returned as `None`.
 pub(crate) fn load(
     settings: &QnetdSettings,
     identity: Option<u64>,
@@ -239,7 +239,8 @@ fn in_thread(work: impl FnOnce() + Send + 'static) {
     let _ = thread::Builder::new().name("state".to_owned()).spawn(work);
 }
 
-/// Time after which the disk is considered unresponsive. It is short because nodes keep their vote if the server is back within 5 s.
+/// Time after which the disk is considered unresponsive. The timeout is short so that a restart finishes within 5 s, in which case the nodes
+/// keep their vote.
 const DISK_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Returns the server id, which is normally the identity derived from the certificates.
@@ -247,7 +248,8 @@ const DISK_TIMEOUT: Duration = Duration::from_secs(2);
 /// The first build of 4.0.0-rc.1 stored a random id next to the state file. If that file exists, its id is used, so that nodes still
 /// recognise the server after an upgrade.
 ///
-/// Returns `None` if the file is unusable, because announcing a different id would make clusters lose the vote.
+/// Returns `None` if that file exists but is unusable. Falling back to the certificates would change the server's id, which would make clusters
+/// lose the vote.
 fn server_id(settings: &QnetdSettings, identity: Option<u64>) -> Option<u64> {
     let path = Path::new(&settings.state_file).with_extension("id");
     let stored = read_id(&path).inspect_err(|reason| {

@@ -37,7 +37,7 @@ impl ConfiguredVotes {
         }
     }
 
-    /// Returns the votes of the device. The default is one less than the votes of the nodes.
+    /// Returns the device's number of votes. The default is the total votes of all nodes minus one.
     pub const fn device_votes(&self) -> u64 {
         self.device
     }
@@ -52,18 +52,18 @@ impl ConfiguredVotes {
         self.nodes.values().copied().map(u64::from).sum()
     }
 
-    /// Returns the votes of these nodes together. A node that is not configured has one vote.
+    /// Returns the total votes of `nodes`. A node that is not configured is assumed to have one vote.
     pub fn votes_of(&self, nodes: impl IntoIterator<Item = NodeId>) -> u64 {
         let votes = |node| u64::from(self.nodes.get(&node).copied().unwrap_or(1));
         nodes.into_iter().map(votes).sum()
     }
 
-    /// Returns the expected votes just after corosync has read the file, before it has seen any other node.
+    /// Returns the expected votes just after corosync has read corosync.conf, before it has seen any other node.
     pub const fn expected_at_start(&self) -> u64 {
         self.expected_at_start
     }
 
-    /// Whether a partition whose nodes have `votes` in total can be quorate without the device's vote.
+    /// Whether a partition can be quorate without the device's vote. `votes` is the total of its members' votes.
     pub fn is_quorate_without_device(&self, votes: u64) -> bool {
         votes >= self.lowest_quorum(votes)
     }
@@ -76,7 +76,8 @@ impl ConfiguredVotes {
 
     /// Whether `wait_for_all` prevents every incomplete partition from becoming quorate, even with the device's vote.
     ///
-    /// Despite the option's name, votequorum waits for the expected number of votes, so the device can make up for a missing node.
+    /// Despite its name, `wait_for_all` waits for the expected number of votes rather than for all nodes. In some configurations, the device's
+    /// votes can therefore make up for a missing node.
     pub fn waits_for_every_node(&self) -> bool {
         let lightest = self.nodes.values().copied().min().unwrap_or(0);
         self.node_votes() - u64::from(lightest) + self.device < self.expected_at_start
@@ -87,7 +88,7 @@ impl ConfiguredVotes {
         self.expected_at_start.max(self.node_votes() + self.device) > MAX_EXPECTED_VOTES
     }
 
-    /// Whether `algorithm` can make one partition quorate while the remaining nodes are quorate without the vote.
+    /// Whether the configuration allows two quorate partitions: one that gets the vote from `algorithm`, and one that does not need the vote.
     ///
     /// Also returns true if the cluster has more votes than votequorum supports.
     pub fn allows_split_brain(&self, algorithm: Algorithm) -> bool {
@@ -107,7 +108,7 @@ impl ConfiguredVotes {
         })
     }
 
-    /// Returns the quorum that applies to a freshly started partition whose nodes have `votes` in total.
+    /// Returns the number of votes that a freshly started partition needs for quorum. `votes` is the total of its members' votes.
     ///
     /// votequorum raises the expected votes to the sum of the members' and the device's votes, even if the device is not voting.
     fn lowest_quorum(&self, votes: u64) -> u64 {
@@ -126,7 +127,8 @@ impl ConfiguredVotes {
     }
 }
 
-/// Highest number of expected votes that votequorum supports, because it stores the quorum in eight bits.
+/// Highest number of expected votes that votequorum supports. With more votes, the quorum would not fit in the eight bits that votequorum uses
+/// for it.
 const MAX_EXPECTED_VOTES: u64 = 509;
 
 #[cfg(test)]

@@ -4,7 +4,8 @@ use serde::{Deserialize, Serialize};
 
 /// Identity of a server, as far as the node knows it.
 ///
-/// Servers that share a CA have the same identity. Different identities therefore imply different servers, but equal ones prove nothing.
+/// Two different identities always belong to different servers. Two equal identities need not belong to the same server, because all servers
+/// that share a CA have the same identity.
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize,
 )]
@@ -13,7 +14,7 @@ pub enum ServerIdentity {
     /// The node has not reached the server yet.
     #[default]
     Unknown,
-    /// The server has presented no identity, and is treated as different from every server that has one.
+    /// The server has presented no identity. An anonymous server never matches a server with a known identity.
     Anonymous,
     Known(u64),
 }

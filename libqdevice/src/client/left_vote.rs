@@ -4,13 +4,13 @@ use crate::base::{Millis, RingId, ServerIdentity, StoredFault, Time, parse_store
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// Vote that a daemon has left in votequorum for the next one.
+/// Vote that an exiting daemon has left in votequorum for its successor.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct LeftVote {
     pub(super) ring: RingId,
     /// Time of the last poll.
     pub(super) cast_at: Time,
-    /// Heartbeat and time of renewal of each lease, by the host name of the server.
+    /// The heartbeat and last renewal time of each lease, keyed by the server's host name.
     pub(super) leases: BTreeMap<String, (Millis, Time)>,
     /// Identity of the server that granted each lease. Empty in records from older releases.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]

@@ -9,7 +9,7 @@ pub(super) type Choice<'a, 'v> = Option<(&'a Partition<'v>, VoteReason)>;
 
 /// The node lists reported by the connected nodes and by the members of the last winning partition.
 ///
-/// The winners' lists are kept after they disconnect, because their own list may make them quorate without the server.
+/// A winner's node list is kept after it disconnects, because the node may still be quorate under that list without the server's vote.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
 pub(super) struct WinnerLists(Vec<Reported>);
 
@@ -23,7 +23,8 @@ struct Reported {
 impl WinnerLists {
     /// Records the winners of a decision and the current node lists of all connected nodes.
     ///
-    /// `active` is the partition that was chosen last. If it could not use the vote at the time, it becomes the winner once it is quorate.
+    /// `active` is the partition that was chosen last. A partition that was chosen while it could not use the vote is only recorded as the
+    /// winner once it becomes quorate.
     pub(super) fn update(&mut self, finding: &Finding, active: &BTreeSet<NodeId>, view: View<'_>) {
         self.follow_connections(view);
         if let Finding::Partition { nodes, .. } = finding {
@@ -60,10 +61,11 @@ impl WinnerLists {
         }
     }
 
-    /// Stores the node lists that the connected nodes have changed.
+    /// Updates the stored node lists from the reports of the connected nodes.
     ///
-    /// A reload applies to the whole ring, so the change is also applied to disconnected members that had the same old list and are still
-    /// in the new one. Otherwise a daemon that was down during the reload would block the vote with its outdated list.
+    /// A reload of corosync.conf applies to the whole ring, even to members whose daemon is down. When a node reports a new list, the list is
+    /// therefore also stored for the disconnected members of its ring. Otherwise their outdated lists would block the vote. A member is only
+    /// updated if it had the same old list and appears in the new list.
     fn copy_reported_lists(&mut self, view: View<'_>) {
         for at in 0..self.0.len() {
             let Some(member) = view.member(self.0[at].node) else {
@@ -86,10 +88,10 @@ impl WinnerLists {
         }
     }
 
-    /// Lets an algorithm `choose` among the partitions that may have the vote.
+    /// Selects the winner by calling the algorithm's `choose` function on the partitions that are eligible for the vote.
     ///
-    /// A partition that cannot become quorate gets the vote only if no other one does. An administrator may still make it
-    /// quorate, for example by cancelling `wait_for_all`.
+    /// A partition that cannot become quorate is only selected as a last resort. The vote may still be useful there, because an administrator
+    /// can make the partition quorate, for example by cancelling `wait_for_all`.
     pub(super) fn choose<'v>(
         &self,
         all: &[Partition<'v>],
@@ -123,9 +125,9 @@ impl WinnerLists {
         Some((winner, reason))
     }
 
-    /// Whether nodes outside `partition` use a different node list, under which they may be quorate without the vote.
+    /// Whether nodes outside `partition` may be quorate without the vote, because they are configured with a different node list.
     ///
-    /// The server checks the last winners, and any partition that contains every node of its own list.
+    /// Two kinds of node list are checked: those of the last winning nodes, and those of partitions in which all configured nodes are present.
     fn has_rival(&self, partition: &Partition<'_>, all: &[Partition<'_>], view: View<'_>) -> bool {
         let is_last_winner_rival = self
             .0
@@ -139,9 +141,12 @@ impl WinnerLists {
     }
 }
 
-/// Whether `list` differs from the partition's node list, and a majority of its nodes may be using it outside the partition.
+/// Whether nodes outside `partition` could form a majority under the node list `list`.
 ///
-/// Lists without a common node are ignored, because they belong to different clusters that happen to share a name.
+/// This requires that `list` differs from the partition's own node list. In addition, more than half of the nodes in `list` must be outside the
+/// partition and possibly configured with `list`.
+///
+/// Returns `false` if the two lists have no node in common, because they then belong to different clusters that happen to share a name.
 fn is_rival<'a>(
     list: impl IntoIterator<Item = &'a NodeId, IntoIter: Clone>,
     partition: &Partition<'_>,

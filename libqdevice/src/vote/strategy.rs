@@ -3,7 +3,7 @@ use super::lms::strategy as lms;
 use super::vote_facts::{StrategyFault, VoteFacts, WaitForAll};
 use crate::base::{Algorithm, NodeList, Quorate, Vote};
 
-/// Client half of a decision algorithm: checks the configuration and chooses the vote when the server is lost.
+/// The part of a decision algorithm that runs on the node. It checks the configuration, and decides how to vote after losing the server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Strategy(Algorithm);
 
@@ -34,9 +34,9 @@ impl Strategy {
         }
     }
 
-    /// Checks the votes that votequorum counts.
+    /// Checks whether the algorithm supports the numbers of votes that votequorum reports.
     ///
-    /// Call this at the start and whenever the configured nodes or the expected votes change.
+    /// Call this at startup, and whenever the configured nodes or the expected votes change.
     pub fn check_votes(self, nodes: &NodeList, facts: &VoteFacts) -> Result<(), StrategyFault> {
         match self.0 {
             Algorithm::FfSplit => ffsplit::check_votes(nodes, facts),
@@ -46,8 +46,8 @@ impl Strategy {
 
     /// Returns the vote to cast after losing the server.
     ///
-    /// With 2nodelms this is NACK, because the server may give the vote to the other node at once.
-    /// The C program keeps the vote.
+    /// With 2nodelms the result is NACK, because the server may immediately give the vote to the other node. This differs from the C program,
+    /// which keeps the vote.
     pub const fn vote_when_disconnected(self, quorate: Quorate, wait_for_all: WaitForAll) -> Vote {
         match self.0 {
             Algorithm::Test => Vote::NoChange,

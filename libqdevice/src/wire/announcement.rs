@@ -10,8 +10,9 @@ use std::net::Ipv6Addr;
 pub struct Arbiter {
     /// Name in corosync.conf.
     pub host: String,
-    /// The server's identity. If it is unknown, any server with this name is accepted. This is the case until a node has reached the
-    /// server, and for anonymous servers in agreements stored by older releases.
+    /// The server's identity. If the identity is unknown, any server with this host name is accepted.
+    ///
+    /// The identity is unknown until a node has reached the server. Older releases also stored anonymous servers as unknown.
     #[serde(default, skip_serializing_if = "ServerIdentity::is_unknown")]
     pub id: ServerIdentity,
 }
@@ -19,16 +20,19 @@ pub struct Arbiter {
 /// The arbiters whose votes the nodes have agreed to use. Each node stores a copy.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
 pub struct Agreement {
-    /// Number of takeovers, in which the nodes replaced the agreement without the consent of absent nodes.
+    /// Number of takeovers so far. A takeover replaces the agreement without the consent of the absent nodes.
     pub take_overs: u64,
     /// Number of steps since the last takeover.
     pub step: u64,
-    /// Sets of arbiters, each of which must provide a majority for the vote. During a change there are two, with the new one last.
+    /// The agreed sets of arbiters. A node needs grants from a majority of each set to cast the vote. While the arbiters are being changed,
+    /// this contains the old set followed by the new set.
     ///
-    /// Empty if the nodes have not agreed, in which case each uses the arbiters in its own corosync.conf.
+    /// Empty if there is no agreement, in which case each node uses the arbiters in its own corosync.conf.
     pub sets: Vec<BTreeSet<Arbiter>>,
-    /// Names of the arbiters that a takeover has replaced. The nodes keep connecting to them until all nodes know of the takeover, because
-    /// a returning node may have no other way to learn of it.
+    /// Host names of the arbiters that a takeover has replaced.
+    ///
+    /// A node that was absent may only be able to learn of the takeover through these old arbiters. The other nodes therefore keep connecting
+    /// to them until every node knows of the takeover.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub former: BTreeSet<String>,
 }
@@ -56,36 +60,38 @@ pub struct Announcement {
     /// Whether the node's last attempt to store an agreement has failed.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub cannot_store: bool,
-    /// Whether the node cannot become quorate without all other nodes, even with the vote and after a restart of corosync.
+    /// Whether the node can only become quorate with all other nodes present, even if it has the device's vote or its corosync is restarted.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub waits_for_all: bool,
-    /// The node's cluster name. Empty if it runs an older release that does not send one.
+    /// The node's cluster name. Empty if the node runs an older release, which does not send the name.
     #[serde(default)]
     pub cluster: String,
-    /// Random process numbers of the node's servers. They are only sent while another node may be using different servers or a different cluster name.
+    /// Random numbers that identify the server processes to which the node is connected. The numbers are only sent while another node may be
+    /// using different servers or a different cluster name.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub runs: BTreeSet<u64>,
-    /// Random process number of each connected server in corosync.conf, by host name. They are only sent until these arbiters are agreed,
-    /// or while a node is joining.
+    /// Random number that identifies the process of each connected server in corosync.conf, keyed by host name. The numbers are only sent while
+    /// the nodes have not yet agreed on these servers, or while a node is joining.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub processes: BTreeMap<String, u64>,
     /// Whether the node waits after `join`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_joining: bool,
-    /// Whether `processes` is still incomplete, so that a joining node must wait. Defaults to false, because older releases never send it.
+    /// Whether `processes` is still incomplete, in which case a joining node must keep waiting. Defaults to `false`, because older releases do
+    /// not send this field.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub lacks_processes: bool,
 }
 
 impl Arbiter {
-    /// Whether a server with this name and identity is this arbiter. An unknown identity matches.
+    /// Whether `host` and `id` refer to this arbiter. An unknown identity matches any identity.
     pub fn is(&self, host: &str, id: ServerIdentity) -> bool {
         is_same_host(&self.host, host) && self.id.may_be(id)
     }
 }
 
 impl Agreement {
-    /// Returns the number by which agreements are ordered. A greater one replaces a smaller one.
+    /// Returns the agreement's version number. An agreement with a higher number replaces one with a lower number.
     pub const fn number(&self) -> (u64, u64) {
         (self.take_overs, self.step)
     }
@@ -102,7 +108,7 @@ impl Agreement {
 }
 
 impl Announcement {
-    /// Parses the text of a message. `None` if it is damaged or exceeds the limits.
+    /// Parses an announcement. Returns `None` if the text is malformed or exceeds a size limit.
     pub fn from_text(text: &[u8]) -> Option<Self> {
         if text.len() > MAX_TEXT {
             return None;
@@ -127,7 +133,9 @@ impl Announcement {
         !self.cluster.is_empty() && self.cluster != cluster
     }
 
-    /// Whether the same host name leads the two nodes to different servers. This compares processes, because clones share an identity.
+    /// Whether the two nodes reach different servers under the same host name.
+    ///
+    /// Servers are compared by the random number that identifies each process, because a cloned server has the same identity as the original.
     pub fn reaches_other_server(&self, other: &Self) -> bool {
         self.processes.iter().any(|(host, process)| {
             let mut of_other = other.processes.iter();
@@ -179,7 +187,7 @@ pub fn is_same_host(first: &str, second: &str) -> bool {
     first.eq_ignore_ascii_case(second.trim_end_matches('.'))
 }
 
-/// Maximum length of a text in bytes. The server keeps one for each node.
+/// Maximum length of an encoded announcement, in bytes. The server keeps one announcement per node in memory.
 pub const MAX_TEXT: usize = 4096;
 
 /// Maximum length of a host name in bytes.

@@ -18,10 +18,10 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::future::Future;
 
-/// The local corosync.
+/// Interface to the local corosync.
 ///
-/// Calls about votes return within milliseconds. Calls about the configuration can take half a
-/// minute during a membership change. The vote never waits for them.
+/// Calls to votequorum return within milliseconds. Calls that read the configuration can take half a minute during a membership change, but
+/// never delay the vote.
 pub trait Corosync {
     /// Returns all cmap keys used by the daemon.
     fn snapshot(&mut self) -> impl Future<Output = Result<CmapSnapshot, CsError>>;
@@ -38,7 +38,8 @@ pub trait Corosync {
     /// Clears the previous process's vote without a poll, by registering the device again.
     fn end_old_vote(&mut self) -> impl Future<Output = Result<(), RegisterFault>>;
 
-    /// Sets whether a partition with the device's vote is quorate without a majority: only with [`MasterWins::On`].
+    /// Configures votequorum's "master wins" flag. With [`MasterWins::On`], a partition that has the device's vote is quorate even without a
+    /// majority.
     fn set_master_wins(
         &mut self,
         master_wins: MasterWins,
@@ -47,12 +48,12 @@ pub trait Corosync {
     /// Returns the votes of these nodes and of their devices.
     fn vote_facts(&mut self, nodes: Vec<NodeId>) -> impl Future<Output = VoteFacts>;
 
-    /// Returns the state of the devices of these nodes. Leaves out nodes about which votequorum does not answer.
+    /// Returns the state of the quorum device on each of `nodes`. A node is omitted if votequorum returns no information about it.
     fn devices(&mut self, nodes: Vec<NodeId>) -> impl Future<Output = Result<Devices, CsError>>;
 
-    /// Casts or withholds the vote, which also shows that the device is alive.
+    /// Casts or withholds the vote. The call also tells votequorum that the device is alive.
     ///
-    /// votequorum has the vote when this returns.
+    /// If the call succeeds, votequorum has accepted the poll.
     fn cast(&mut self, poll: Poll) -> impl Future<Output = Result<(), CsError>>;
 
     /// Repeats the last [`cast`](Self::cast) without waiting for its result.
@@ -61,15 +62,15 @@ pub trait Corosync {
 
     /// Returns the result of the last [`cast_again`](Self::cast_again).
     ///
-    /// Returns success if there is none, or if [`cast`](Self::cast) was called since.
+    /// Returns `Ok` if no result is pending, or if [`cast`](Self::cast) has been called in the meantime.
     fn settle(&mut self) -> impl Future<Output = Result<(), CsError>>;
 
     /// Tells votequorum to stop waiting for all nodes. Does not wait for corosync, and only logs a failure.
     fn cancel_wait_for_all(&mut self);
 
-    /// Attaches a line about the vote to the device, if corosync can show it. An empty line removes it.
+    /// Sets the device's status text, if corosync supports one. An empty string removes the text.
     ///
-    /// Does not wait for corosync. Errors are ignored, because they do not concern the vote.
+    /// Does not wait for corosync. Errors are ignored, because they do not affect the vote.
     fn set_text(&mut self, text: String);
 
     /// Joins the process group of the daemons, and starts to report [`Event::Group`] and [`Event::Announced`].
@@ -92,7 +93,7 @@ pub trait Corosync {
 pub struct Registration {
     /// Votes expected by the node.
     pub expected_votes: u32,
-    /// Whether votequorum still counts a vote of the last process.
+    /// Whether a vote cast by the previous daemon is still in effect.
     pub has_vote: bool,
 }
 
@@ -106,8 +107,7 @@ pub struct Devices {
 /// Arguments of `votequorum_qdevice_poll`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Poll {
-    /// Ring id of the membership for which the vote is cast. votequorum accepts only the current
-    /// one.
+    /// Id of the ring in which the vote is cast. votequorum rejects a poll for any ring but the current one.
     pub ring: RingId,
     /// Whether the device votes for this partition.
     pub vote: bool,
@@ -116,7 +116,7 @@ pub struct Poll {
 /// Event reported by corosync.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Event {
-    /// State of votequorum. It is read after each notification, and reported before it.
+    /// Current state of votequorum. The state is read whenever notifications arrive, and this event is delivered ahead of those notifications.
     Votequorum(RunningVotes),
     /// A new membership is being formed. votequorum waits for the device's vote.
     Membership {
@@ -130,13 +130,13 @@ pub enum Event {
         nodes: NodeList,
     },
     ExpectedVotes(u32),
-    /// Whether votequorum waits for all nodes at present. Reported at the start and after each change, if it has `wait_for_all`.
+    /// Whether votequorum is currently waiting for all nodes. If `wait_for_all` is enabled, this event is sent at startup and after each change.
     WaitsForAll(bool),
     /// The configuration has changed. The event contains the whole new configuration.
     Config(CmapSnapshot),
     /// The process group has changed, and has members on these nodes.
     Group(BTreeSet<NodeId>),
-    /// The daemon on the given node has left the process group while its corosync was running. [`Event::Group`] follows.
+    /// The daemon on the given node has left the process group, although corosync is still running there. An [`Event::Group`] follows this event.
     DaemonEnded(NodeId),
     /// A member of the process group has sent a text.
     Announced {
@@ -194,8 +194,7 @@ pub enum RegisterFault {
     Track(#[source] CsError),
 }
 
-/// Returns the part of the error message that explains why votequorum refused the registration.
-/// Empty if the reason is unknown.
+/// Returns a hint to append to the error message when votequorum refuses the registration. The hint is empty if the cause is unknown.
 const fn conflict(error: CsError) -> &'static str {
     if error.is_access() {
         ". corosync.conf has a setting that conflicts with a quorum device, such as two_node. After a split, both halves of the \

@@ -1,4 +1,4 @@
-//! The health of the node, its mail and its file. No vote depends on any of them.
+//! Tracks the node's health, sends alarm mail and writes the health file. None of this affects the vote.
 
 use super::{Ended, Hub};
 use crate::corosync::Corosync;
@@ -22,7 +22,7 @@ impl<C: Corosync> Hub<'_, C> {
         }
     }
 
-    /// Passes the report to the tracker, and publishes and logs what has become due.
+    /// Updates the node's health from `report`, and publishes and logs any health events that are due.
     pub(super) fn update_health(&mut self, report: &DeviceReport) {
         let now = clock::now();
         let mut is_announced = false;
@@ -33,7 +33,7 @@ impl<C: Corosync> Hub<'_, C> {
                 .iter()
                 .any(|event| event.kind == EventKind::HealthChanged);
         });
-        // Problems that end within the device's timeout belong to every start and failover.
+        // Brief problems are normal during startup and failover, so wait for the device's timeout before logging them.
         let settled_at = match self.node_health().steady_since() {
             Some(since) if !is_announced => since.after(self.node.config().timeout),
             Some(_) | None => now,
@@ -69,7 +69,9 @@ impl<C: Corosync> Hub<'_, C> {
             .on_delivery(clock::now(), delivery);
     }
 
-    /// Records the clean stop. If the disk is slow, the main loop keeps voting until the write has finished.
+    /// Records in the health file that the daemon is stopping cleanly.
+    ///
+    /// This waits only briefly for the write. If the disk is slow, the main loop resumes and keeps voting until the write has finished.
     pub(super) async fn record_stop(&mut self) {
         self.is_stopping = true;
         disk_work::begin_stop();
@@ -88,7 +90,7 @@ impl<C: Corosync> Hub<'_, C> {
         }
     }
 
-    /// Ends the open alarms of a device that will not start again, and gives the hooks a moment to report that.
+    /// Clears the active alarms when the device is removed permanently, and waits briefly so that the hooks can report the change.
     async fn close_alarms(&mut self) {
         let has_alarm = self.event_publisher.builder().health_level() > HealthLevel::Ok;
         if !has_alarm && !self.event_publisher.outbox().is_unfinished() {
@@ -112,11 +114,11 @@ impl<C: Corosync> Hub<'_, C> {
     }
 }
 
-/// Time for which a stop waits for its write before the main loop continues.
+/// How long a stopping daemon waits for the health file to be written before it resumes the main loop.
 const USUAL_WRITE: Duration = Duration::from_millis(50);
 
-/// Longest wait for the last mail. The device stays registered until then, but no longer polls.
+/// Maximum time to wait for the final alarm mail to be sent. During this wait, the device stays registered but no longer polls.
 const LAST_MAIL: Duration = Duration::from_secs(3);
 
-/// Time that the other hooks and D-Bus get for the last event.
+/// Time allowed for D-Bus and for hooks other than mail to deliver the final event.
 const LAST_HOOKS: Duration = Duration::from_millis(500);

@@ -74,7 +74,7 @@ pub(crate) struct Hub<'a, C> {
     pub(crate) watchdog: Watchdog,
     pub(crate) debug: DebugSwitch<'a>,
     pub(crate) settings: &'a QdeviceSettings,
-    /// Notifies the parent process when the daemon is ready; `None` afterwards.
+    /// Handle for notifying the parent process that the daemon is ready. `None` once the notification has been sent.
     pub(crate) readiness: &'a mut Option<Readiness>,
     /// New configuration while its host names are being resolved.
     pub(crate) resolving: Option<Pin<Box<dyn Future<Output = CmapSnapshot>>>>,
@@ -102,12 +102,12 @@ enum Wakeup {
     Corosync(CorosyncEvent),
     Resolved(CmapSnapshot),
     Ipc(IpcEvent),
-    /// The tool that requested a takeover or a forced vote has disconnected. This event cancels its request.
+    /// The tool that requested a takeover or a forced vote has disconnected. The contained event tells the node to cancel the request.
     OrderEnded(Event),
     Link(usize, FromLink),
     Keys(Connector),
     Request(Incoming<HubRequest>),
-    /// The heuristics have finished; `None` if their thread has ended.
+    /// A heuristics run has finished. The value is `None` if the heuristics thread has exited.
     HeuristicsDone(Option<RunReport>),
     /// An attempt to store the agreement has finished. The value is true if it succeeded.
     AgreementStored(bool),
@@ -197,8 +197,7 @@ impl<C: Corosync> Hub<'_, C> {
         }
     }
 
-    /// Waits for the next event. Messages from the server come last, so that they cannot delay
-    /// other events.
+    /// Waits for the next event. Messages from the servers have the lowest priority, so that they cannot delay other events.
     async fn next(&mut self) -> Wakeup {
         let resolved = async {
             match &mut self.resolving {
@@ -253,8 +252,7 @@ impl<C: Corosync> Hub<'_, C> {
         self.handle_for(0, event).await
     }
 
-    /// Handles an event. `server` is the index of the server for connection events, and ignored for
-    /// all others.
+    /// Handles an event. For a connection event, `server` is the index of the server. For all other events, `server` is ignored.
     async fn handle_for(&mut self, server: usize, event: Event) -> Option<Ended> {
         let mut actions = self.settle().await;
         self.decide(server, event, &mut actions);
@@ -273,8 +271,7 @@ impl<C: Corosync> Hub<'_, C> {
         }
     }
 
-    /// Reads the result of the last repeated vote. If casting the vote has failed, returns the
-    /// actions with which the node responds.
+    /// Collects the result of the last poll that was sent in the background. If the poll failed, notifies the node and returns the resulting actions.
     async fn settle(&mut self) -> Vec<(usize, Action)> {
         let mut actions = Vec::new();
         let settled = wait_for(&mut self.signals, self.corosync.settle()).await;
@@ -284,10 +281,10 @@ impl<C: Corosync> Hub<'_, C> {
         actions
     }
 
-    /// Performs the actions. If an action fails or has an answer, also performs the actions with which the node
-    /// responds.
-    /// A poll fails if corosync is busy, if the ring has changed, or with a fatal error. After any of these, the confirmations and the
-    /// goodbye that follow the poll are discarded, because they would release a grant whose vote may still be in effect.
+    /// Performs the actions in order. If an action fails or produces a result, the node is notified, and its follow-up actions are performed too.
+    ///
+    /// A poll can fail because corosync is busy, because the ring has changed, or with a fatal error. The vote may then still be in effect, so
+    /// the node must not release its grants. Any confirmations and goodbye messages that follow a failed poll are therefore discarded.
     async fn perform(&mut self, actions: Vec<(usize, Action)>) -> Option<Ended> {
         let mut failures = VecDeque::new();
         let mut actions = actions;
@@ -314,8 +311,8 @@ impl<C: Corosync> Hub<'_, C> {
 
     /// Whether the decision to cast this vote is too old.
     ///
-    /// If the process was suspended after the decision, the server may have given the vote to other
-    /// nodes. The node then has to decide again.
+    /// If the process was suspended after the decision, the server may have given the vote to another partition in the meantime. The node must
+    /// then check its leases again before it polls.
     fn is_outdated(&self, poll: Poll) -> bool {
         poll.vote && clock::now().since(self.decided_at) > MAX_CAST_DELAY
     }
@@ -429,9 +426,9 @@ const fn is_not_failed_cast((_, failure): &(usize, Event)) -> bool {
     !matches!(failure, Event::Corosync(FromCorosync::CastFailed(_)))
 }
 
-/// Returns false if the failure is a poll that ended with a fatal error.
+/// Returns `true` unless the event reports that a poll failed with a fatal error.
 ///
-/// During a shutdown, the daemon can report this failure only by its exit status.
+/// During a shutdown, the exit status is the daemon's only way to report such an error.
 const fn is_not_fatal_cast((_, failure): &(usize, Event)) -> bool {
     !matches!(
         failure,
@@ -444,11 +441,13 @@ fn discard_link_events(failures: &mut VecDeque<(usize, Event)>, server: usize) {
     failures.retain(|(other, event)| *other != server || !matches!(event, Event::Link(_)));
 }
 
-/// Maximum time from the decision to cast a vote until the poll, in milliseconds. The lease inequality in docs/design/safety.md
-/// allows 6 % of `timeout` for this delay and corosync's own, which is 600 ms by default.
+/// Maximum time between deciding to cast the vote and polling votequorum, in milliseconds.
+///
+/// This delay and the delay inside corosync must together stay within 6 % of `timeout`, or 600 ms by default. See the lease inequality in
+/// docs/design/safety.md.
 const MAX_CAST_DELAY: u64 = 250;
 
-/// Waits for a reply of corosync. After a shutdown request, it waits only for a limited time.
+/// Waits for a reply from corosync. The wait only times out if a shutdown has been requested.
 async fn wait_for<T>(
     signals: &mut Signals,
     answer: impl Future<Output = Result<T, CsError>>,

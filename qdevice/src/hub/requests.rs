@@ -15,7 +15,7 @@ use libqdevice::notify::lines;
 use libqdevice::report::Health;
 use tokio::sync::mpsc;
 
-/// Connection to the tool that last requested a takeover or a forced vote. It is only kept open to detect when the tool exits.
+/// Connection to the tool that last requested a takeover or a forced vote. The connection is only kept open to detect when the tool exits.
 #[derive(Debug, Default)]
 pub(crate) struct Order(Option<mpsc::Sender<String>>);
 
@@ -48,7 +48,8 @@ impl<C: Corosync> Hub<'_, C> {
         self.event_publisher.builder_mut().node_health_mut()
     }
 
-    /// Updates the log, the announced health and the status line of the service manager. After `join`, that line says what the node waits for.
+    /// Updates the log, the published health state and the service manager's status line. While the node is joining, the status line shows what
+    /// the node is waiting for.
     pub(super) fn show_state(&mut self) {
         if self.idle.lasts(clock::now()) {
             return feed_watchdog(&mut self.watchdog, &self.node);
@@ -67,7 +68,7 @@ impl<C: Corosync> Hub<'_, C> {
         }
     }
 
-    /// Handles a request from D-Bus. Its receiver may have been dropped.
+    /// Handles a request from D-Bus. The caller may no longer be waiting, so errors from sending the reply are ignored.
     pub(super) async fn on_request(&mut self, request: HubRequest) -> Option<Ended> {
         match request {
             HubRequest::Report(answer) => {

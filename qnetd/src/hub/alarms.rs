@@ -1,4 +1,4 @@
-//! The health of the clusters, its mail and its file. No vote depends on any of them.
+//! Tracks the health of the clusters, sends alarm mail and writes the health file. None of this affects any vote.
 
 use super::Hub;
 use crate::event_publisher;
@@ -14,7 +14,8 @@ use libqdevice::notify::hooks::HookControl;
 use libqdevice::server::QnetdSettings;
 
 impl Hub {
-    /// Continues with the clusters and the mail of the last process, and stores them from now on.
+    /// Opens the health file, and restores the known clusters and the mail state that the previous process saved. Later changes are saved to
+    /// the same file.
     pub(crate) fn with_health_file(mut self, settings: &QnetdSettings) -> Self {
         let (file, stored) = HealthFile::open(&settings.state_file, StoredAlarms::from_text);
         if let Some(stored) = stored {
@@ -39,7 +40,10 @@ impl Hub {
         Some(self.event_publisher.outbox().stored(now, known))
     }
 
-    /// Begins the last write, which records the clean stop. A later one could block the exit.
+    /// Starts the final write of the health file, which records that the server stopped cleanly.
+    ///
+    /// The file is removed from the hub and returned to the caller. This keeps the hub from starting another write, which could block the
+    /// process from exiting.
     pub(crate) fn take_health_file(&mut self) -> Option<HealthFile<StoredAlarms<KnownClusters>>> {
         disk_work::begin_stop();
         let file = self.health_file.take()?;
@@ -52,7 +56,8 @@ impl Hub {
         Some(file)
     }
 
-    /// Judges the health of a few clusters, and sends and stores what is due. Returns whether more clusters are due.
+    /// Checks the health of up to [`HEALTH_CHECKS`] clusters, sends pending mail, and saves the health file if a save is due. Returns whether
+    /// more clusters are waiting to be checked.
     pub(crate) fn check_health(&mut self, hooks: &mut HookControl) -> bool {
         let (now, publisher) = (clock::now(), &mut self.event_publisher);
         for _ in 0..HEALTH_CHECKS {
@@ -90,5 +95,5 @@ impl Hub {
     }
 }
 
-/// Number of clusters that are judged at once. Meanwhile, the hub serves no client.
+/// Maximum number of clusters whose health is checked in one batch. The hub cannot answer clients while a batch is running.
 const HEALTH_CHECKS: usize = 16;

@@ -30,16 +30,16 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::sync::{Notify, Semaphore};
 
-/// Owns the server, passes it every event and performs its actions.
+/// Owner of the [`Server`] state machine. The hub passes every event to the server and performs the resulting actions.
 ///
-/// It never waits. The main loop and the tasks of all connections share it.
+/// The hub is shared by the main loop and all connection tasks, and its methods never block.
 pub(crate) struct Hub {
     server: Server,
     limits: Limits,
     /// Connected clients. Removing one closes its connection.
     clients: BTreeMap<PeerId, Client>,
     connection_limit: ConnectionLimit,
-    /// Permits for clients that start TLS after their admission. A correct client never does.
+    /// Semaphore that limits TLS handshakes by clients that have already been admitted. A well-behaved client only starts TLS before admission.
     late_handshakes: Arc<Semaphore>,
     quota: Quota,
     memory_budget: MemoryBudget,
@@ -47,23 +47,23 @@ pub(crate) struct Hub {
     grace: Grace,
     /// Time for which the main loop has set its alarm.
     alarm: Option<Time>,
-    /// Tells the main loop about an earlier deadline.
+    /// Notifier that wakes the main loop when it needs to set an earlier alarm.
     earlier: Arc<Notify>,
     /// Start time of the daemon.
     started: Time,
     /// Certificates and threads for TLS. `None` if TLS is disabled.
     tls: Option<Tls>,
-    /// Serves nodes that join with a token. `None` if TLS is disabled.
+    /// Service for nodes that join with a token. `None` if TLS is disabled.
     joins: Option<Arc<Joins>>,
     event_publisher: EventPublisher,
     health: ClusterHealth,
     health_file: Option<HealthFile<StoredAlarms<KnownClusters>>>,
     failures: Failures,
-    /// Actions of the current event. Empty between two events, but keeps its memory.
+    /// Buffer for the actions of the current event. It is empty between events, and is kept to reuse its allocation.
     actions: Vec<Action>,
 }
 
-/// Handle through which the main loop and the connections share the hub. They all run on one thread, so the lock is never contended.
+/// Shared handle to the hub. The main loop and all connection tasks run on one thread, so the lock is never contended.
 #[derive(Clone)]
 pub(crate) struct SharedHub(Arc<Mutex<Hub>>);
 
@@ -73,19 +73,20 @@ struct Client {
     /// Source address, or the /64 network of an IPv6 address.
     network: IpAddr,
     token_bucket: TokenBucket,
-    /// Slot in the connection limit. Released when the client is admitted to a cluster.
+    /// The client's slot in the [`ConnectionLimit`]. The slot is released when the client is admitted to a cluster.
     slot: Option<connection_limit::Slot>,
 }
 
-/// The state that a connection's task receives when the hub accepts its client.
+/// State passed to a connection's task after the hub has accepted the client.
 pub(crate) struct Admitted {
     pub(crate) peer: PeerId,
     pub(crate) mailbox: mailbox::Receiver,
     pub(crate) limits: Limits,
     /// Memory used by the client's messages.
     pub(crate) memory: MemoryShare,
-    /// Handles a client whose first message asks to join with a token. `None` if TLS is disabled,
-    /// or after the first message.
+    /// Service that takes over the connection if the client asks to join with a token.
+    ///
+    /// Only the client's first message can be a join request, so this field is set to `None` afterwards. It is always `None` if TLS is disabled.
     pub(crate) joins: Option<Arc<Joins>>,
 }
 
@@ -100,7 +101,7 @@ pub(crate) struct Limits {
 }
 
 impl SharedHub {
-    /// Locks the hub. It stays usable after a panic, which ends the daemon anyway.
+    /// Locks the hub. Lock poisoning is ignored, because a panic terminates the daemon anyway.
     pub(crate) fn lock(&self) -> MutexGuard<'_, Hub> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -109,7 +110,7 @@ impl SharedHub {
 impl Hub {
     /// Creates a hub without clients.
     ///
-    /// `descriptors` is the limit of open files. `joins` serves nodes that join with a token.
+    /// `descriptors` is the maximum number of open files. `joins` is the service for nodes that join with a token.
     pub(crate) fn new(
         server: Server,
         settings: &QnetdSettings,
@@ -226,9 +227,9 @@ impl Hub {
         }
     }
 
-    /// Handles a message of a client. `bytes` is its size.
+    /// Handles a message from a client. `bytes` is the size of the message.
     ///
-    /// Returns how long to wait before the next one is read, if the client has exceeded its rate limit.
+    /// If the client has exceeded its rate limit, returns how long the caller must wait before reading the next message.
     pub(crate) fn receive(
         &mut self,
         peer: PeerId,
@@ -280,7 +281,7 @@ impl Hub {
         })
     }
 
-    /// Returns when to call [`handle_timeout`](Self::handle_timeout). [`Self::earlier`] tells about an earlier deadline.
+    /// Returns when to call [`handle_timeout`](Self::handle_timeout). If an event brings this time forward, the hub signals [`Self::earlier`].
     pub(crate) fn set_alarm(&mut self) -> Option<Time> {
         self.alarm = self.next_alarm();
         self.alarm
@@ -319,8 +320,8 @@ impl Hub {
         }
     }
 
-    /// Performs the actions that `decide` appends, in order. If an action fails, also performs the actions with
-    /// which the server responds.
+    /// Calls `decide` to collect actions from the server, and performs them in order. If an action fails, the server is notified, and its
+    /// follow-up actions are performed too.
     pub(crate) fn perform(&mut self, decide: impl FnOnce(&mut Server, Time, &mut Vec<Action>)) {
         let mut actions = take(&mut self.actions);
         let now = clock::now();
@@ -392,7 +393,7 @@ impl Hub {
     }
 }
 
-/// Returns `address:port`, without brackets around IPv6 addresses, as the C program.
+/// Formats an address as `address:port`. As in the C program, IPv6 addresses have no brackets.
 pub(crate) fn address_text(from: SocketAddr) -> String {
     format!("{}:{}", from.ip(), from.port())
 }
@@ -400,7 +401,7 @@ pub(crate) fn address_text(from: SocketAddr) -> String {
 /// Maximum number of TLS handshakes of admitted clients.
 const LATE_HANDSHAKES: usize = 16;
 
-/// Number of actions for which the hub keeps memory. Most events cause fewer.
+/// Capacity that the action buffer keeps between events. Most events produce fewer actions than this.
 const ACTIONS_KEPT: usize = 16;
 
 /// Minimum size of a connection's mailbox, in messages.

@@ -33,7 +33,7 @@ pub(in crate::client) struct Agreeing {
     outsiders: Outsiders,
     /// Number of the first announcement sent after the guard started to [probe the ring](Guard::probe_ring).
     probe: u64,
-    /// Whether a takeover has finished waiting, but its agreement has not been stored yet.
+    /// Whether the delay before a takeover has elapsed, but the new agreement has not been stored yet.
     is_replacing: bool,
 }
 
@@ -104,8 +104,10 @@ impl Agreeing {
         !self.consensus.own().has_agreed_arbiters
     }
 
-    /// Returns the sets of arbiters of which the vote needs a majority. They include those of a newer agreement announced by another node,
-    /// even if this node has not been able to store it.
+    /// Returns the active sets of arbiters. To cast the vote, the node needs grants from a majority of each set.
+    ///
+    /// If another node has announced a newer agreement, the result also includes the sets from that agreement. This applies even if this node
+    /// has not been able to store the newer agreement.
     pub(in crate::client) fn quorum(&self, servers: &Servers, guard: &Guard) -> Quorum {
         let own = &self.consensus.own().agreement.sets;
         let newer = self
@@ -133,7 +135,8 @@ impl Agreeing {
         }
     }
 
-    /// Returns the ring members that are holding up a change of arbiters, because neither the process group nor a relay reaches them.
+    /// Returns the ring members that are blocking a change of arbiters because this node cannot reach them. These members are neither in the
+    /// process group nor connected to one of this node's servers.
     fn unheard_members(&self, local: &Local) -> BTreeSet<NodeId> {
         let consensus = &self.consensus;
         if consensus.own().counts_wanted()
@@ -162,7 +165,7 @@ impl Agreeing {
             && quorum.suffice(|server| turn.guard.grant(server).is_held())
     }
 
-    /// Handles an announcement that the process group has delivered. It may be this node's own.
+    /// Handles an announcement delivered by the process group. The group also delivers this node's own announcements.
     pub(in crate::client) fn on_group_text(
         &mut self,
         node: NodeId,
@@ -191,7 +194,7 @@ impl Agreeing {
         self.is_replacing = is_replacing;
     }
 
-    /// Lets this node vote again after it has deferred to nodes that use a different cluster name.
+    /// Allows this node to vote again if it had stopped voting because other nodes use a different cluster name.
     pub(super) fn stop_yielding(&mut self) {
         self.consensus.stop_yielding();
     }
@@ -223,7 +226,7 @@ impl Agreeing {
         }
     }
 
-    /// Applies the agreement that was stored. If storing it has failed, tries again later.
+    /// Handles the result of writing the agreement to disk. On success the agreement takes effect, and on failure the write is retried later.
     pub(in crate::client) fn on_stored(&mut self, is_stored: bool) {
         let next = if is_stored {
             Store::Idle
@@ -279,8 +282,8 @@ impl Agreeing {
         }
         own.lacks_processes = !is_asked || !servers.has_reached_all_running(turn.now);
         if self.consensus.may_vote_independently() {
-            // Only report connections this old, so that a restart that other nodes have not noticed yet is not mistaken
-            // for a second server.
+            // Only report connections older than `age`. Otherwise a server restart that other nodes have not noticed yet would look like a
+            // second server.
             let age = vote_times::silent(self.consensus.longest_heartbeat());
             if let Some(runs) = servers.runs(age, turn.now) {
                 own.runs = runs;
@@ -370,5 +373,6 @@ impl Agreeing {
     }
 }
 
-/// Interval at which announcements are repeated while the nodes disagree or a probe is pending, in case one has been dropped.
+/// Interval at which the node repeats its announcement, in case a message was lost. Announcements are repeated while the nodes disagree or a
+/// probe of the ring is pending.
 const REPEAT_INTERVAL: Millis = Millis(10_000);

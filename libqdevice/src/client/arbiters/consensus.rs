@@ -31,7 +31,7 @@ pub(in crate::client) struct Consensus {
     silent: BTreeSet<NodeId>,
     /// Last known heartbeat intervals of the other nodes.
     heartbeats: BTreeMap<NodeId, Millis>,
-    /// Members of the process group, whose announcements are known to be up to date.
+    /// Members of the corosync process group. Announcements from these nodes are known to be up to date.
     group_members: BTreeSet<NodeId>,
     yields_to: BTreeSet<NodeId>,
     /// Whether this node is quorate and has the vote of its active arbiters.
@@ -46,7 +46,7 @@ pub struct StoredAgreement {
     pub number: u64,
     /// Last known heartbeat intervals of the other nodes.
     pub heartbeats: BTreeMap<NodeId, Millis>,
-    /// Nodes with a lower id that get a vote under a different cluster name. This node casts no vote while there are any.
+    /// Nodes that have a lower id than this node and get a vote under a different cluster name. This node only votes if there are no such nodes.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub yields_to: BTreeSet<NodeId>,
 }
@@ -60,8 +60,8 @@ impl StoredAgreement {
 }
 
 impl Consensus {
-    /// Creates the state of a node that has just started. `number` must exceed the numbers of all its earlier
-    /// announcements, so the current time is a suitable value.
+    /// Creates the state of a node that has just started. `number` is the initial announcement number, and must exceed every number that the
+    /// node has used before. The current time is a suitable value.
     pub(super) fn new(node: NodeId, number: u64, stored: StoredAgreement) -> Self {
         Self {
             node,
@@ -100,7 +100,7 @@ impl Consensus {
         &self.silent
     }
 
-    /// Returns the configured nodes with a lower id that get a vote under a different cluster name.
+    /// Returns the configured nodes that have a lower id than this node and get a vote under a different cluster name.
     pub(in crate::client) fn yields_to(&self) -> impl Iterator<Item = &NodeId> {
         self.yields_to.intersection(&self.own.nodes)
     }
@@ -118,7 +118,7 @@ impl Consensus {
         self.yields_to.clear();
     }
 
-    /// Whether another node may be getting its vote independently of this one, from other servers or under another cluster name.
+    /// Whether another node may be getting a separate vote, because it uses different servers or a different cluster name.
     pub(super) fn may_vote_independently(&self) -> bool {
         let is_open = self.own.agreement.sets.is_empty();
         self.others().any(|peer| {
@@ -135,7 +135,7 @@ impl Consensus {
             .filter_map(|node| self.heard.get(node))
     }
 
-    /// Replaces the announcement of this node. It gets a new number if it has changed.
+    /// Replaces this node's announcement, and increments the announcement number if the contents have changed.
     pub(super) fn announce(&mut self, own: Announcement) {
         if self.own != own {
             self.own = own;
@@ -155,7 +155,7 @@ impl Consensus {
         });
     }
 
-    /// Returns the state to write to disk, containing the agreement `next` or else the current one.
+    /// Returns the state to write to disk. The state contains the agreement `next`, or the current agreement if `next` is `None`.
     pub(super) fn to_store(&self, next: Option<Agreement>) -> StoredAgreement {
         StoredAgreement {
             agreement: next.unwrap_or_else(|| self.own.agreement.clone()),
@@ -181,8 +181,8 @@ impl Consensus {
         self.heard.insert(node, announcement);
     }
 
-    /// Accepts any announcement number from a node that has left, because it may return without its stored number and
-    /// with a different clock.
+    /// Forgets the last announcement number of a node that has disconnected, so that its next announcement is accepted. The node may restart
+    /// with a lower number if it has lost its stored state and its clock has changed.
     pub(super) fn expect_new_numbers(&mut self, node: NodeId) {
         if let Some(known) = self.heard.get_mut(&node) {
             known.number = 0;
@@ -220,7 +220,7 @@ impl Consensus {
         nodes.all(|node| *node == self.node || self.heartbeats.contains_key(node))
     }
 
-    /// Whether every configured node has announced that it uses `wait_for_all` with the same node list as this one.
+    /// Whether every configured node has announced that it uses `wait_for_all` and has the same node list as this node.
     pub(super) fn all_wait_for_all(&self) -> bool {
         self.own.waits_for_all
             && self.own.nodes.iter().all(|node| {
@@ -229,12 +229,12 @@ impl Consensus {
             })
     }
 
-    /// Returns the newest agreement of another node, if this node must follow it and has not stored it yet.
+    /// Returns the newest agreement announced by another node, or `None` if that agreement is obsolete or no newer than this node's own.
     pub(super) fn newer(&self) -> Option<&Agreement> {
         self.newest().filter(|newest| !self.is_obsolete(newest))
     }
 
-    /// Returns the agreement with the highest [`rank`], if that is higher than this node's.
+    /// Returns the announced agreement with the highest [`rank`], or `None` if no agreement ranks higher than this node's own.
     fn newest(&self) -> Option<&Agreement> {
         self.own
             .nodes
@@ -248,13 +248,16 @@ impl Consensus {
             .max_by_key(|agreement| rank(agreement))
     }
 
-    /// Whether a higher-numbered agreement from returning nodes is a leftover that should be replaced instead of adopted.
+    /// Whether `agreement` is left over from an earlier setup of the device, and should be replaced despite its higher number.
     ///
-    /// This happens if the device was removed and set up again while those nodes were off, which restarts the numbering. It is recognised
-    /// by two signs: their corosync.conf lists the arbiters with which this node is serving, and they cannot reach the ones in their agreement.
+    /// Removing the device and setting it up again restarts the numbering, so nodes that were off at the time rejoin with a higher number.
+    /// Their agreement is considered obsolete if both of the following are true:
     ///
-    /// If they are still configured with the agreement's arbiters, this node adopts the agreement even if it loses quorum as a result. It
-    /// cannot rule out that it was itself restored from a snapshot, and that an absent node is quorate under that agreement.
+    /// - Their corosync.conf lists the arbiters that currently give this quorate node its vote.
+    /// - They cannot reach the arbiters in `agreement`.
+    ///
+    /// If their corosync.conf still lists the arbiters in `agreement`, this node adopts the agreement, even at the cost of losing quorum. This
+    /// node may itself have been restored from an old snapshot, in which case an absent node could be quorate under `agreement`.
     fn is_obsolete(&self, agreement: &Agreement) -> bool {
         let mut holders = self
             .others()
@@ -272,10 +275,11 @@ impl Consensus {
         is_same(set, &self.own.wanted)
     }
 
-    /// Whether `peer` has started a change to which this node has not consented. If the peer is outside this ring, it may be a clone that
-    /// obtained the consent from a clone of this node.
+    /// Whether `peer` has started a change of arbiters without this node's consent. This can happen if the cluster was cloned: a peer outside
+    /// this ring may be a clone, and may have obtained the consent from this node's clone.
     ///
-    /// Ignoring the change is safe, because its joint step still includes this node's set and cannot be completed without this node.
+    /// Ignoring such a change is safe. The peer still needs a majority of this node's arbiters until the change is complete, and cannot
+    /// complete the change without this node.
     fn refuses(&self, peer: &Announcement) -> bool {
         let current = &self.own.agreement;
         let next = &peer.agreement;
@@ -288,11 +292,11 @@ impl Consensus {
             && !self.is_wanted(&peer.wanted)
     }
 
-    /// Returns the agreement that this node must store next. `None` if it keeps the current one.
+    /// Returns the agreement that this node must store next, or `None` if the current agreement stays in effect.
     pub(super) fn next(&self) -> Option<Agreement> {
         let current = &self.own.agreement;
         match self.newest() {
-            // Supersede it like a takeover. There is no need to wait for leases, because this node keeps its current arbiters.
+            // Replace the obsolete agreement as a takeover would. There is no need to wait for leases, because this node keeps its arbiters.
             Some(newest) if self.is_obsolete(newest) => Some(Agreement {
                 take_overs: newest.take_overs.saturating_add(1),
                 step: 0,
@@ -353,7 +357,8 @@ impl Consensus {
         }
     }
 
-    /// Fills in identities from the agreement for those arbiters in `wanted` that no node has reached since it started.
+    /// Returns `wanted` with unknown identities filled in from the agreement. An identity is unknown if no running daemon has reached the
+    /// arbiter yet.
     fn with_agreed_ids(&self, wanted: &BTreeSet<Arbiter>) -> BTreeSet<Arbiter> {
         let newest_first = self.own.agreement.sets.iter().rev();
         wanted
@@ -372,7 +377,8 @@ impl Consensus {
         }
     }
 
-    /// Returns the arbiters of the node with the lowest id, if the nodes use different servers and not merely different names for them.
+    /// Resolves a conflict between configurations by returning the arbiters of the node with the lowest id. Returns `None` unless the nodes are
+    /// known to use different servers, rather than different names for the same servers.
     fn wanted_by_lowest(&self, all: &[&Announcement]) -> Option<BTreeSet<Arbiter>> {
         let runs: BTreeSet<_> = all.iter().map(|peer| &peer.runs).collect();
         let are_apart = runs.len() > 1 && runs.iter().all(|runs| !runs.is_empty());
@@ -380,7 +386,8 @@ impl Consensus {
         (are_apart && self.own.nodes.is_subset(&self.group_members)).then(|| lowest.wanted.clone())
     }
 
-    /// Whether every node that this one has heard from has stored the current agreement and is configured with its arbiters.
+    /// Whether all nodes have stored the current agreement and list the agreed arbiters in their corosync.conf. Nodes that have sent no
+    /// announcement are ignored.
     pub(in crate::client) fn is_settled(&self) -> bool {
         let current = &self.own.agreement;
         let mut all = self.others().chain([&self.own]);
@@ -388,11 +395,15 @@ impl Consensus {
             && all.all(|peer| peer.agreement.number() == current.number() && peer.counts_wanted())
     }
 
-    /// Returns an agreement that switches directly to the arbiters in this node's corosync.conf, without a joint step. An administrator
-    /// must have confirmed that the absent nodes are not serving.
+    /// Returns an agreement that switches directly to the arbiters in this node's corosync.conf, without a joint step. An administrator must
+    /// have confirmed that the absent nodes do not form a working, quorate partition.
     ///
-    /// Returns `None` if these arbiters are already active or the agreed ones are reachable. It also returns `None` while one of the names
-    /// leads to a different server on another member, because that member would adopt the agreement too.
+    /// Returns `None` in any of these cases:
+    ///
+    /// - The configured arbiters are already active.
+    /// - The currently agreed arbiters are reachable.
+    /// - One of the host names leads to a different server on another ring member. That member would adopt the new agreement too, but would get
+    ///   its vote from the other server.
     pub(super) fn take_over(&self) -> Option<Agreement> {
         let current = &self.own.agreement;
         let mut members = self
@@ -409,10 +420,10 @@ impl Consensus {
     }
 }
 
-/// Returns the sort key that decides which of two agreements replaces the other.
+/// Returns the sort key of an agreement. An agreement with a higher key replaces one with a lower key.
 ///
-/// Two independent takeovers can have the same number but no set in common, and a joint step is impossible while nodes are absent. The sets
-/// themselves break the tie, so that all nodes that can communicate choose the same agreement.
+/// Two independent takeovers can produce agreements with the same number but no set of arbiters in common. A joint step cannot reconcile them
+/// while nodes are absent. The key therefore includes the sets as a tie-breaker, so that all nodes in contact choose the same agreement.
 fn rank(agreement: &Agreement) -> ((u64, u64), &[BTreeSet<Arbiter>]) {
     let is_take_over = agreement.take_overs > 0 && agreement.step == 0;
     let sets = if is_take_over {
@@ -423,13 +434,13 @@ fn rank(agreement: &Agreement) -> ((u64, u64), &[BTreeSet<Arbiter>]) {
     (agreement.number(), sets)
 }
 
-/// Whether `node` is ready to switch to its configured arbiters. Each name must lead to the same server on all nodes, because both halves
-/// of a split could otherwise get a vote.
+/// Whether `node` is ready to switch to its configured arbiters. This requires that each host name leads to the same server on all nodes.
+/// Otherwise both halves of a split could get a vote, each from a different server.
 fn is_ready(node: &Announcement, all: &[&Announcement]) -> bool {
     node.is_ready && !all.iter().any(|other| node.reaches_other_server(other))
 }
 
-/// Whether the agreement needs updating, because the configured arbiters differ from it or a missing identity has become known.
+/// Whether the agreement needs updating, because `wanted` lists different arbiters or contains an identity that is missing from `agreed`.
 fn is_new(wanted: &BTreeSet<Arbiter>, agreed: &BTreeSet<Arbiter>) -> bool {
     !is_same(wanted, agreed)
         || !wanted.iter().all(|arbiter| {
@@ -442,7 +453,8 @@ fn is_new(wanted: &BTreeSet<Arbiter>, agreed: &BTreeSet<Arbiter>) -> bool {
 
 /// Returns the arbiters that all nodes have in their corosync.conf, or `None` if their lists differ.
 ///
-/// An identity is included even if only some nodes know it, because older releases never announce that a server is anonymous.
+/// An arbiter's identity is included as soon as any node announces it. Requiring it from all nodes would not work, because older releases never
+/// announce the identity of an anonymous server.
 fn wanted_by(all: &[&Announcement]) -> Option<BTreeSet<Arbiter>> {
     if !all
         .iter()
@@ -460,7 +472,7 @@ fn wanted_by(all: &[&Announcement]) -> Option<BTreeSet<Arbiter>> {
     )
 }
 
-/// Returns `arbiter`, filling in an unknown identity from the first set that has one for the same host name.
+/// Returns a copy of `arbiter`. If its identity is unknown, the copy gets the first known identity in `sets` with the same host name.
 fn identified<'a>(arbiter: &Arbiter, sets: impl Iterator<Item = &'a BTreeSet<Arbiter>>) -> Arbiter {
     let id = sets
         .flatten()

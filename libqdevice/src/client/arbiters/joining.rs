@@ -58,7 +58,9 @@ impl Joining {
         }
     }
 
-    /// Disconnects from C servers while this node could take the vote away from absent nodes, and reconnects afterwards.
+    /// Disconnects from C servers while there is a risk of wasting the vote, and reconnects once the risk has passed.
+    ///
+    /// A C server might choose this joining node, which casts no vote, over absent nodes that need the vote.
     pub(in crate::client) fn avoid_c_servers(
         &mut self,
         servers: &mut Servers,
@@ -80,7 +82,7 @@ impl Joining {
         }
     }
 
-    /// Whether a vote for this ring would be wasted, because no member would cast it although absent nodes may need it.
+    /// Whether giving the vote to this ring could waste it: no member would cast the vote, while the absent nodes may need it.
     fn may_waste_vote(&self, local: &Local) -> bool {
         let mut members = local.membership.nodes.ids();
         local.is_joining
@@ -96,7 +98,8 @@ impl Joining {
         turn.tell(Notice::JoiningEnded);
     }
 
-    /// Whether the wait is over, because all nodes have agreed or because this node is joining a cluster whose device already works.
+    /// Whether this node can stop waiting and start to vote. That is the case once all nodes have agreed on the arbiters, or if another ring
+    /// member already has a working device with the same arbiters.
     pub(in crate::client) fn is_over(&self, peers: &Peers<'_>) -> bool {
         peers.others().all(|node| peers.has_agreed(node))
             || peers
@@ -106,9 +109,11 @@ impl Joining {
 
     /// Whether `node` is a ring member with a working device that uses the same arbiters as this node.
     ///
-    /// Without an agreement, the device must be casting the vote. Otherwise it may itself be waiting for an absent node that still uses an
-    /// earlier arbiter, and this node would not know. An announcement that the node is joining overrides votequorum's state, which may date
-    /// from before its daemon restarted.
+    /// If the nodes have no agreement, a device is only considered working while it casts the vote. A device that is merely alive may be
+    /// waiting for an absent node that still uses an earlier arbiter, and this node could not detect that.
+    ///
+    /// Returns `false` if `node` has announced that it is joining, whatever votequorum reports. votequorum's state may date from before the
+    /// daemon on `node` restarted.
     fn has_working_device(&self, node: NodeId, peers: &Peers<'_>) -> bool {
         let has_agreement = !peers.own().agreement.sets.is_empty();
         let is_waiting = peers.announcement(node).is_some_and(|it| it.is_joining);
@@ -142,7 +147,8 @@ impl Peers<'_> {
 
     /// Returns the nodes that prevent the first agreement by having different arbiter names in their corosync.conf.
     ///
-    /// Unless this node is joining too, joining nodes are omitted, because they have started a change that this node should follow.
+    /// Nodes that are joining are normally omitted, because they have started a change of arbiters that this node should follow. They are only
+    /// included if this node is joining too.
     pub(in crate::client) fn with_other_names(&self) -> Vec<NodeId> {
         let own = self.own();
         if !own.agreement.sets.is_empty() {
@@ -157,7 +163,7 @@ impl Peers<'_> {
             .collect()
     }
 
-    /// Whether `node` has stored the same agreement as this node or, if no agreement is possible, uses the same arbiters.
+    /// Whether `node` has stored the same agreement as this node. If no agreement is possible, it is enough that both nodes use the same arbiters.
     fn has_agreed(&self, node: NodeId) -> bool {
         self.announcement(node).is_some_and(|other| {
             let is_final = !other.agreement.sets.is_empty()
@@ -193,18 +199,20 @@ impl Peers<'_> {
             && !other.reaches_other_server(own)
     }
 
-    /// Whether the names of another node lead to the same server processes as those of this node.
+    /// Whether the node that sent `other` is connected to the same server processes as this node.
     fn has_same_processes(&self, other: &Announcement) -> bool {
         !other.runs.is_empty() && other.runs == self.own().runs
     }
 
-    /// Whether this node is connected to a C server, with which the nodes cannot make a first agreement.
+    /// Whether this node is connected to a C server. C servers do not relay announcements, so the nodes cannot reach their first agreement
+    /// through such a server.
     fn has_server_without_relay(&self) -> bool {
         let mut sessions = self.servers.iter().filter_map(|link| link.session());
         sessions.any(|session| !session.server().relay)
     }
 
-    /// Returns a node's announcement only if the node is in the process group, because it may otherwise be outdated.
+    /// Returns the latest announcement from `node`. Returns `None` if the node is not in the process group, because its announcement may then
+    /// be outdated.
     fn announcement(&self, node: NodeId) -> Option<&Announcement> {
         let consensus = self.agreeing.consensus();
         if consensus.is_in_group(node) {
@@ -236,5 +244,5 @@ fn wanted_names(announcement: &Announcement) -> BTreeSet<Arbiter> {
         .collect()
 }
 
-/// Interval between queries. votequorum sends no notification when another node's device changes state.
+/// Interval between queries for the state of the other nodes' devices. votequorum has to be queried because it does not report changes of that state.
 const READ_INTERVAL: Millis = Millis(500);

@@ -8,14 +8,16 @@ use std::collections::{BTreeMap, BTreeSet};
 /// Reserved id that represents a server that is no longer configured.
 pub const OTHER_SERVER: u64 = 0;
 
-/// Marker file that `corosync-qdevice-tool` creates. A daemon that finds it at startup casts no vote until all nodes use the same arbiters,
-/// and then deletes it. Only the tool reads the contents, which are empty for a new device.
+/// Marker file that `corosync-qdevice-tool` creates. If the file exists at startup, the daemon casts no vote until all nodes use the same
+/// arbiters, and then deletes the file.
+///
+/// Only the tool reads the file's contents. The file is empty for a new device.
 pub const JOINING_FILE: &str = "/var/lib/corosync/qdevice-joining";
 
-/// Servers that gave this node the vote, and the agreement of the nodes. The daemon stores them in a file.
+/// Persistent record of the servers that gave this node the vote, and of the nodes' agreement on arbiters.
 ///
-/// A new server gives the vote to no partition until all nodes have left the earlier server. Without this list, a
-/// restarted node could not tell that it had an earlier server.
+/// When a cluster switches servers, the new server withholds the vote until all nodes have left the old server. The new server learns of the
+/// switch from the nodes, so each node must remember its old server across restarts.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
 pub struct LastServers {
     cluster: String,
@@ -38,7 +40,7 @@ impl LastServers {
         }
     }
 
-    /// Parses the contents of the file. Returns an empty list if they belong to another cluster.
+    /// Parses the contents of the file. Returns an empty list if the file was written for another cluster.
     pub fn from_text(text: &[u8], cluster: &ClusterName) -> Result<Self, StoredFault> {
         let stored: Self = parse_stored(text, &[1])?;
         if stored.cluster == cluster.to_string() {
@@ -48,9 +50,11 @@ impl LastServers {
         }
     }
 
-    /// Ties the list to this node's addresses. If it was stored under entirely different ones, clears it and returns true.
+    /// Records this node's corosync addresses. If none of them matches the previously stored addresses, clears the servers and the agreement,
+    /// and returns `true`.
     ///
-    /// Different addresses mean that the cluster has moved or the machine is a clone, which must not connect to the original's servers.
+    /// Different addresses mean that the cluster has moved or that this machine is a clone. A clone must not connect to the original cluster's
+    /// servers.
     pub fn bind(&mut self, cmap: &CmapSnapshot, node: NodeId) -> bool {
         // The value looks like "r(0) ip(192.0.2.1) r(1) ip(2001:db8::1) ". Unlike corosync.conf, it never contains host names.
         let text = cmap.text(&format!("runtime.members.{node}.ip"));
@@ -58,7 +62,7 @@ impl LastServers {
         self.bind_to(words.filter_map(|word| word.strip_prefix("ip(")?.strip_suffix(')')))
     }
 
-    /// Like [`Self::bind`], for the addresses with which corosync runs or will start.
+    /// Like [`Self::bind`], but takes corosync's current or future addresses from the caller instead of reading them from cmap.
     pub fn bind_to<'a>(&mut self, addresses: impl Iterator<Item = &'a str>) -> bool {
         // corosync uses the loopback address while its interface is down.
         let addresses: BTreeSet<String> = addresses

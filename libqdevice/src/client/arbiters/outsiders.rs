@@ -18,14 +18,14 @@ pub(super) struct Outsiders {
     nodes: BTreeSet<NodeId>,
     /// Nodes whose device was alive in the last query.
     alive: BTreeSet<NodeId>,
-    /// Number of the last announcement sent before the next query became due.
+    /// Number of this node's latest announcement when a query of votequorum became due. The query waits until corosync delivers a later announcement.
     due_after: Option<u64>,
 }
 
 impl Outsiders {
-    /// Sets the nodes to watch, and starts over if they have changed. `announced` is the number of this node's last announcement.
+    /// Sets the nodes to watch, and restarts the detection if the set has changed. `announced` is the number of this node's last announcement.
     ///
-    /// Returns whether a query is due, in which case the node must send a new announcement.
+    /// Returns `true` if it is time to query votequorum. The caller must then send a new announcement, whose delivery triggers the query.
     pub(super) fn watch(
         &mut self,
         nodes: BTreeSet<NodeId>,
@@ -50,7 +50,7 @@ impl Outsiders {
         is_due
     }
 
-    /// Handles the delivery of this node's own announcement. `heartbeat` is the longest one of all nodes.
+    /// Handles the delivery of this node's own announcement. `heartbeat` is the longest heartbeat in the cluster.
     pub(super) fn on_delivery(&mut self, number: u64, heartbeat: Millis, turn: &mut Turn<'_>) {
         if self.due_after.take_if(|last| number > *last).is_some() {
             let timeout = vote_times::killed(heartbeat).max(turn.local.config.timeout);
@@ -60,7 +60,9 @@ impl Outsiders {
         }
     }
 
-    /// Handles the result of a query. Returns the nodes that must be running another program.
+    /// Records which devices votequorum reports as alive, and returns the nodes that must be running a different qdevice program.
+    ///
+    /// Our daemon would have joined the process group. A watched node is therefore returned if its device is alive in two consecutive queries.
     pub(super) fn on_alive(&mut self, alive: &BTreeSet<NodeId>) -> BTreeSet<NodeId> {
         let alive_twice = &self.alive & alive;
         self.alive = &self.nodes & alive;

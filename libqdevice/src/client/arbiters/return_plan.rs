@@ -1,4 +1,4 @@
-//! Returns a node's grants to the servers if they are too few for a majority.
+//! Releases a node's grants if it has too few for a majority, so that the servers can decide again.
 //!
 //! Without this, servers that have chosen different partitions could remain deadlocked indefinitely.
 
@@ -8,17 +8,17 @@ use crate::client::call::context::Turn;
 use crate::client::call::timers::Timer;
 use crate::client::guard::Quorum;
 
-/// Schedules when a node gives its votes back.
+/// Schedule for releasing a node's grants when it has too few for a majority.
 ///
-/// The times depend on the ring id, and on when a server last gave the partition its vote. So all nodes of a partition
-/// give their votes back together, but different partitions do not.
+/// The release times are derived from the ring id and from the time of the last grant. The nodes of one partition share these values and
+/// therefore release their grants together, while other partitions do so at different times.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
 pub(in crate::client) struct ReturnPlan {
-    /// When corosync reported the ring, or a server last gave its vote.
+    /// Start of the schedule, which is reset by each new ring or grant.
     since: Time,
-    /// Servers that were voting for this node when the return was last scheduled.
+    /// Servers that were voting for this node when the release was last scheduled.
     backing: Vec<usize>,
-    /// Servers to which the node has returned its grants. It reconnects to them once it can reach a majority of all servers.
+    /// Servers from which the node has disconnected after releasing their grants. The node reconnects once a majority of all servers is reachable.
     waiting: Vec<usize>,
 }
 
@@ -29,13 +29,13 @@ impl ReturnPlan {
         turn.timers.stop(Timer::ReturnVotes);
     }
 
-    /// Restarts the schedule when a server grants its vote.
+    /// Restarts the schedule for releasing grants when a server grants its vote.
     ///
-    /// All nodes of the partition receive the vote at the same time, which keeps their schedules aligned even if a restarted daemon does
-    /// not know when the ring began.
+    /// All nodes of the partition receive the vote at the same time. This keeps their schedules aligned, even if a restarted daemon does not
+    /// know when the ring began.
     ///
-    /// A return that is almost due is not postponed, because the server is then only repeating its vote after another
-    /// member has returned it.
+    /// The schedule is not restarted if a release is almost due. In that case another member has just released its grant, and the server is
+    /// merely repeating its vote in response.
     pub(in crate::client) fn on_vote(&mut self, turn: &mut Turn<'_>) {
         if !turn
             .timers
@@ -45,7 +45,7 @@ impl ReturnPlan {
         }
     }
 
-    /// Schedules a return if the node cannot use its grants, unless one is already scheduled.
+    /// Schedules the release of the node's grants if the node cannot use them, unless a release is already scheduled.
     pub(in crate::client) fn update(
         &mut self,
         quorum: &Quorum,
@@ -71,7 +71,7 @@ impl ReturnPlan {
             .filter(|server| turn.is_backed_by(*server) && quorum.counts(&[*server]))
             .collect();
         let is_planned = turn.timers.is_running(Timer::ReturnVotes);
-        // A server has withdrawn its vote, perhaps because another node of the partition has returned it.
+        // A server has withdrawn its vote, perhaps because another node of the partition has released its grant.
         if is_planned && !self.backing.iter().all(|server| backing.contains(server)) {
             return turn.timers.set(Timer::ReturnVotes, now.after(Millis(1)));
         }
@@ -95,10 +95,10 @@ impl ReturnPlan {
         turn.timers.set(Timer::ReturnVotes, at);
     }
 
-    /// Returns all grants and disconnects from their servers when the scheduled time has come.
+    /// Releases all grants and disconnects from their servers, if the scheduled release is due.
     ///
-    /// If no majority of the servers is reachable, the node stays disconnected until one is, or for ten minutes. It reconnects promptly
-    /// while `is_settled` is false, because the nodes need the servers' relays to complete their agreement.
+    /// The node then stays disconnected until a majority of the servers is reachable, but for at most ten minutes. If `is_settled` is false,
+    /// the node always reconnects promptly, because the nodes need the servers' relays to complete their agreement.
     pub(in crate::client) fn on_timeout(
         &mut self,
         is_settled: bool,
@@ -123,9 +123,9 @@ impl ReturnPlan {
     }
 }
 
-/// Tolerance for clock drift and latency between nodes that have scheduled the same return.
+/// Allowance for clock drift and latency between the nodes of a partition, which are meant to release their grants at the same time.
 const TOLERANCE: Millis = Millis(1_500);
-/// Shortest time between two returns of votes, in milliseconds. The longest is twice as long.
+/// Minimum interval between two releases of a node's grants, in milliseconds. The actual interval is random, and up to twice as long.
 const SHORT_INTERVAL: u32 = 10_000;
-/// Shortest time between two returns while half of the servers or fewer are reachable.
+/// Replaces [`SHORT_INTERVAL`] while the node cannot reach a majority of the servers.
 const LONG_INTERVAL: u32 = 40_000;

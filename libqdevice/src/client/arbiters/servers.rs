@@ -13,7 +13,7 @@ use crate::wire::{Agreement, Arbiter, is_same_host};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Index, IndexMut};
 
-/// The links to all servers. Those in corosync.conf come first, and none is ever removed.
+/// The links to all servers, starting with the servers in corosync.conf. Links are never removed.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(in crate::client) struct Servers {
     links: Vec<ServerLink>,
@@ -81,7 +81,7 @@ impl Servers {
         }
     }
 
-    /// Returns whether the daemon is exiting successfully, or `None` if it is not exiting.
+    /// Returns `Some(true)` if the daemon is exiting successfully, `Some(false)` if it is exiting with an error, and `None` if it keeps running.
     pub(in crate::client) fn end(&self) -> Option<bool> {
         self.links[0].end()
     }
@@ -107,7 +107,8 @@ impl Servers {
         (0..self.configured).map(|server| self.aliases.get(&server).copied().unwrap_or(server))
     }
 
-    /// Returns the random process numbers of the configured servers, or `None` unless all have been connected for at least `age`.
+    /// Returns the random numbers that identify the processes of the configured servers. Returns `None` unless every configured server has been
+    /// connected for at least `age`.
     pub(super) fn runs(&self, age: Millis, now: Time) -> Option<BTreeSet<u64>> {
         self.links_to_wanted()
             .map(|server| {
@@ -118,7 +119,8 @@ impl Servers {
             .collect()
     }
 
-    /// Returns the random process number of each configured server that is connected, by host name. C servers send no such number.
+    /// Returns the random number that identifies each server process, keyed by host name. Only connected servers from corosync.conf are
+    /// included. C servers are omitted, because they send no such number.
     pub(super) fn processes(&self) -> BTreeMap<String, u64> {
         self.iter()
             .zip(self.links_to_wanted())
@@ -129,7 +131,8 @@ impl Servers {
             .collect()
     }
 
-    /// Whether all configured servers are connected, or a majority has been connected long enough to assume that the rest are down.
+    /// Whether the node is connected to every configured server that is running. Once a majority has been connected for [`CONNECT_TIME`], the
+    /// remaining servers are assumed to be down.
     pub(super) fn has_reached_all_running(&self, now: Time) -> bool {
         let since: Vec<Time> = self
             .links_to_wanted()
@@ -139,13 +142,13 @@ impl Servers {
         since.len() == self.configured || lasting.count() * 2 > self.configured
     }
 
-    /// Returns the host name of each alias, paired with the name under which its server is connected.
+    /// Returns `(alias, connected)` pairs of host names. Both names lead to the same server, and the node is connected under the second name.
     pub(in crate::client) fn other_names(&self) -> impl Iterator<Item = (&str, &str)> {
         let pairs = self.aliases.iter();
         pairs.map(|(other, connected)| (self[*other].host(), self[*connected].host()))
     }
 
-    /// Builds a quorum from these sets of arbiters. A set of `None` means the servers in corosync.conf.
+    /// Builds a [`Quorum`] from these sets of arbiters. A `None` entry represents the servers in corosync.conf.
     pub(in crate::client) fn quorum<'a>(
         &self,
         sets: impl IntoIterator<Item = Option<&'a BTreeSet<Arbiter>>>,
@@ -165,7 +168,7 @@ impl Servers {
         Quorum::new(sets.collect(), other_names.collect())
     }
 
-    /// Returns the link that provides the vote of `arbiter`, or `None` if its name leads to a server with a different identity.
+    /// Returns the link that provides the vote of `arbiter`. Returns `None` if the server on that link does not have the arbiter's identity.
     fn link_to(&self, arbiter: &Arbiter, set: &BTreeSet<Arbiter>, guard: &Guard) -> Option<usize> {
         let named = self.named(&arbiter.host)?;
         if self.first_name_of(named, set) != Some(arbiter) {
@@ -177,7 +180,8 @@ impl Servers {
         is_agreed_server.then_some(server)
     }
 
-    /// Returns the link for a host name. An exact match is preferred, because corosync.conf may list a name in two spellings.
+    /// Returns the link for a host name, ignoring case and a trailing dot. If corosync.conf lists the name in two spellings, the exact match is
+    /// preferred.
     fn named(&self, host: &str) -> Option<usize> {
         let exact = self.iter().position(|link| link.host() == host);
         exact.or_else(|| self.iter().position(|link| is_same_host(link.host(), host)))
@@ -189,7 +193,8 @@ impl Servers {
             .find(|arbiter| self.named(&arbiter.host) == Some(server))
     }
 
-    /// If link `named` is an alias, returns the connected link whose vote may be used in its place.
+    /// Resolves the alias `named` to the link that is connected to the same server. Returns `None` if `named` is not an alias, or must not use
+    /// the connected link's vote.
     fn resolve_alias(&self, named: usize, set: &BTreeSet<Arbiter>) -> Option<usize> {
         let other = *self.aliases.get(&named)?;
         if self.first_name_of(other, set).is_some() {
@@ -210,7 +215,8 @@ impl Servers {
         Some(other)
     }
 
-    /// Handles the reply to INIT. If the server rejects the node as a duplicate, this link may be an alias of a connected one.
+    /// Handles the reply to INIT. If the server rejects the node as a duplicate, the node may already be connected to that server under another
+    /// host name. In that case, one of the two links becomes an alias.
     pub(in crate::client) fn on_init_reply(
         &mut self,
         duplicate_at: Option<u64>,
@@ -236,7 +242,9 @@ impl Servers {
         }
     }
 
-    /// Records the identity of `turn.server`. If it has changed, the link's aliases reconnect, because they may lead to a different server.
+    /// Records the identity of the server on the link `turn.server`.
+    ///
+    /// If the identity has changed, the link's aliases may no longer lead to the same server, so they open their own connections again.
     pub(super) fn identify(&mut self, identity: ServerIdentity, turn: &mut Turn<'_>) {
         let server = turn.server;
         if turn.grant().identity() != identity {
@@ -251,8 +259,9 @@ impl Servers {
         self[server].identify(identity, turn);
     }
 
-    /// Moves a server's connection from link `old`, whose name is no longer in corosync.conf, to `turn.server`. This is done early because
-    /// the old address may stop working at any time.
+    /// Moves a server's connection from the link `old` to the link `turn.server`.
+    ///
+    /// The host name of `old` is no longer in corosync.conf and may stop working at any time, so the connection is moved early.
     fn move_to_configured_name(&mut self, old: usize, run: u64, turn: &mut Turn<'_>) {
         let new = turn.server;
         // The links of corosync.conf come first.
@@ -278,10 +287,11 @@ impl Servers {
         })
     }
 
-    /// Keeps an alias from connecting while its server is connected through another link.
+    /// Keeps each alias from connecting while another link, the primary, is connected to the same server.
     ///
-    /// When that connection closes, the other link gets a head start if it has kept its vote or is already reconnecting. If the kept vote
-    /// needs no lease, the alias does not connect at all, because its handshake would invalidate the vote.
+    /// If the primary disconnects but keeps its vote or is already reconnecting, the alias waits briefly so that the primary can connect first.
+    /// If the primary can keep its vote without a lease, the alias does not connect at all, because a handshake on the alias would invalidate
+    /// that vote.
     pub(in crate::client) fn suspend_aliases(&mut self, turn: &Turn<'_>) {
         self.aliases.retain(|&server, other| {
             let grant = turn.guard.grant(*other);

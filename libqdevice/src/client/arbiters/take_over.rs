@@ -17,12 +17,13 @@ pub(in crate::client) struct TakeOver(Option<Target>);
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 enum Target {
     Agreement,
-    /// The stored server ids, if the nodes have no agreement. Each entry is a link and the identity of the new server that it reaches.
+    /// The takeover replaces the stored server ids, because the nodes have no agreement. Each entry contains the index of a link and the
+    /// identity of its new server.
     Links(Vec<(usize, ServerIdentity)>),
 }
 
 impl TakeOver {
-    /// Schedules the replacement of the agreement, unless a majority of its arbiters is reachable.
+    /// Schedules a takeover that replaces the agreement, unless a majority of the agreed arbiters is still reachable.
     pub(in crate::client) fn schedule_for_agreement(
         &mut self,
         agreeing: &mut Agreeing,
@@ -36,7 +37,7 @@ impl TakeOver {
         agreeing.stop_yielding();
     }
 
-    /// Schedules a takeover for the connected servers that are withholding the vote because this node previously used a different server.
+    /// Schedules a takeover for the connected servers that have replaced this node's previous server, and are withholding the vote for that reason.
     pub(in crate::client) fn schedule_for_links(&mut self, servers: &Servers, turn: &mut Turn<'_>) {
         let links: Vec<_> = servers
             .iter()

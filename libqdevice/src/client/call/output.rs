@@ -7,21 +7,21 @@ use crate::client::guard::{Permit, Settlement};
 /// Actions for the daemon to perform, each with the index of its server.
 pub(in crate::client) type Actions = Vec<(usize, Action)>;
 
-/// The actions for one event. The daemon receives them in the order of these fields.
+/// The actions that result from one event. The daemon receives the actions in the order in which the fields are declared.
 #[derive(Debug, Default)]
 pub(in crate::client) struct Output {
-    /// The poll comes first, because the vote must be withdrawn before any server is told so.
+    /// The poll of votequorum. It is performed first, because the node must withdraw its vote before reporting the withdrawal to a server.
     poll: Option<Permit>,
     steps: Actions,
     /// Length of `steps` when the guard decided on the poll.
     settled_steps: usize,
     confirmations: Vec<Permit>,
-    /// Whether the daemon should exit with success or failure. `None` if it keeps running.
+    /// Set if the daemon should exit, with `true` for success and `false` for failure.
     exit: Option<bool>,
 }
 
 impl Output {
-    /// Adds an action requested by the policy, or discards it if it requires a permit from the guard.
+    /// Adds an action requested by the policy. Actions that require a permit from the guard are discarded.
     pub(in crate::client) fn add(&mut self, server: usize, action: Action) {
         if Permit::is_needed_for(&action) {
             debug_assert!(false, "the policy has no permit for {action:?}");

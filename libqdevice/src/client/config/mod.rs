@@ -40,9 +40,9 @@ pub struct ClientConfig {
     pub node: NodeId,
     /// How long votequorum keeps a vote without a poll: `quorum.device.timeout`.
     pub timeout: Millis,
-    /// How long votequorum keeps a vote without a poll while it forms a membership: `quorum.device.sync_timeout`.
+    /// How long votequorum keeps a vote without a poll while a ring is forming (`quorum.device.sync_timeout`).
     pub sync_timeout: Millis,
-    /// Time from the loss of the token to a new ring: `totem.token` and `totem.consensus` together.
+    /// Time that corosync needs to start a new ring after losing the token. This is the sum of `totem.token` and `totem.consensus`.
     pub ring_time: Millis,
     /// Votes of the device: `quorum.device.votes`.
     pub device_votes: Option<u32>,
@@ -60,7 +60,8 @@ pub struct ClientConfig {
     pub cluster_name: ClusterName,
     /// Part of the decision algorithm that runs on the node.
     pub strategy: Strategy,
-    /// `quorum.wait_for_all`, which applies from the next start of corosync. See [`RunningVotes`](super::RunningVotes).
+    /// The configured value of `quorum.wait_for_all`, which only takes effect when corosync starts. See [`RunningVotes`](super::RunningVotes)
+    /// for the value in effect.
     pub wait_for_all: WaitForAll,
     pub tie_breaker: TieBreaker,
     pub keep_active_partition: KeepActivePartition,
@@ -70,15 +71,15 @@ pub struct ClientConfig {
     /// Heartbeat interval announced to the server. The server drops a node after 1.5 intervals
     /// without a message.
     pub heartbeat: Millis,
-    /// Heartbeat interval while the cluster is quorate without the device.
+    /// Shorter heartbeat interval to use while the cluster is quorate without the device.
     ///
-    /// `None` if it would not be shorter than `heartbeat`.
+    /// `None` if the interval would not be shorter than `heartbeat`.
     pub short_heartbeat: Option<Millis>,
     /// Interval between polls of votequorum.
     pub cast_interval: Millis,
-    /// Smallest limit for requests that this node accepts from a server, in bytes.
+    /// Request size that a server must support, in bytes. The node rejects a server that announces a lower limit.
     pub min_request_size: u64,
-    /// Largest limit for replies that this node accepts from a server, in bytes.
+    /// Maximum size of a reply, in bytes. The node rejects a server that announces a higher limit.
     pub max_reply_size: u64,
     /// Configured nodes; never empty.
     pub nodes: NodeList,
@@ -114,7 +115,7 @@ pub struct ClusterConfig {
     pub ring_time: Millis,
     /// Heartbeat interval derived from `timeouts`.
     pub heartbeat: Millis,
-    /// Heartbeat interval while the cluster is quorate without the device, unless `heartbeat` is shorter.
+    /// Heartbeat interval to use while the cluster is quorate without the device. It is ignored unless it is shorter than `heartbeat`.
     pub short_heartbeat: Option<Millis>,
     /// Heuristics settings, or the reason why they are invalid.
     pub heuristics: Result<HeuristicsPlan, ConfigFault>,
@@ -133,8 +134,7 @@ pub enum AddressFamily {
 }
 
 impl ClientConfig {
-    /// Reads the configuration from cmap. Checks the keys in the order of the C program, so that
-    /// both report the same error.
+    /// Reads the configuration from cmap. The keys are checked in the same order as in the C program, so that both programs report the same error.
     pub fn from_cmap(cmap: &CmapSnapshot, settings: &QdeviceSettings) -> Result<Self, ConfigFault> {
         Self::read(cmap, settings).map_err(|fault| fault.with_comment(cmap))
     }
@@ -202,10 +202,10 @@ impl ClientConfig {
 }
 
 impl ClientConfig {
-    /// Applies a reload of corosync.conf. Returns what to log.
+    /// Applies a reload of corosync.conf, and returns the notices to log.
     ///
-    /// Invalid timeouts or heuristics leave the old ones in force. The C program exits in this case, without withdrawing its
-    /// vote. [C: votequorum.c, `votequorum_refresh_config`; the C qdevice keeps its old interval]
+    /// If the new timeouts or heuristics are invalid, the previous settings stay in effect. The C program instead exits without withdrawing its vote.
+    /// [C: votequorum.c, `votequorum_refresh_config`; the C qdevice keeps its old interval]
     pub(super) fn reload(&mut self, new: ClusterConfig) -> Vec<Notice> {
         if !same_nodes(&self.nodes, &new.nodes) {
             (self.nodes, self.about) = (new.nodes, new.about);
@@ -266,7 +266,7 @@ pub fn server_names(hosts: &str) -> impl Iterator<Item = &str> {
     hosts.split(',').map(str::trim)
 }
 
-/// Returns the additional servers. They have their own key because pcs and crmsh expect a single name in `host`.
+/// Returns the additional servers listed in `more_hosts`. A separate key is needed because pcs and crmsh expect a single name in `host`.
 fn more_hosts(cmap: &CmapSnapshot) -> Option<String> {
     let more = cmap.text("quorum.device.net.more_hosts")?;
     (!more.is_empty()).then(|| more.into_owned())
@@ -332,8 +332,7 @@ fn heuristics(
     HeuristicsPlan::from_cmap(cmap, settings, poll_timeouts(cmap)?, notices)
 }
 
-/// Reads the poll timeouts. Rejects values below [`MIN_TIMEOUT`], which would give intervals of 0
-/// ms.
+/// Reads the poll timeouts. Rejects a `timeout` below [`MIN_TIMEOUT`], because the intervals derived from it would be rounded down to zero.
 fn poll_timeouts(cmap: &CmapSnapshot) -> Result<PollTimeouts, ConfigFault> {
     let normal = Millis(cmap.u32("quorum.device.timeout").unwrap_or(10_000));
     let sync = Millis(cmap.u32("quorum.device.sync_timeout").unwrap_or(30_000));
@@ -343,7 +342,7 @@ fn poll_timeouts(cmap: &CmapSnapshot) -> Result<PollTimeouts, ConfigFault> {
     Ok(PollTimeouts { normal, sync })
 }
 
-/// Returns the heartbeat for votequorum's timeout. Adds a notice if a limit of the settings changes it.
+/// Derives the heartbeat from votequorum's `timeout`. Adds a notice if the heartbeat conflicts with the minimum or maximum in `settings`.
 fn heartbeat(timeout: Millis, settings: &QdeviceSettings, notices: &mut Vec<Notice>) -> Millis {
     let (min, max) = (
         settings.net_heartbeat_interval_min,
@@ -363,10 +362,11 @@ fn heartbeat(timeout: Millis, settings: &QdeviceSettings, notices: &mut Vec<Noti
     used
 }
 
-/// Returns the heartbeat to use while all nodes are in the ring, or `None` if it must not be shortened.
+/// Returns the shortened heartbeat to use while all nodes are in the ring, or `None` if shortening is disabled.
 ///
-/// A faster failover also means that shorter outages lose the vote, so the default is as long as possible, to tolerate the same outages as
-/// the C programs. The limit is that the server must time out a dead node before votequorum stops waiting for the survivor's poll.
+/// The heartbeat must be short enough for the server to time out a dead node while votequorum is still waiting for the surviving node's poll.
+/// The default is the longest value that meets this requirement, in order to tolerate the same network outages as the C programs. A shorter
+/// value speeds up failover, but also lets briefer outages cause the loss of the vote.
 fn short_heartbeat(
     cmap: &CmapSnapshot,
     timeouts: PollTimeouts,
@@ -398,7 +398,7 @@ fn expected_votes(cmap: &CmapSnapshot) -> Option<u32> {
     }
 }
 
-/// Reads `quorum.wait_for_all`. As in C, only an 8-bit number other than 0 means `Yes`.
+/// Reads `quorum.wait_for_all`. As in the C program, the option is only enabled if the key has type `u8` and is not zero.
 fn wait_for_all(cmap: &CmapSnapshot) -> WaitForAll {
     match cmap.u8("quorum.wait_for_all") {
         None | Some(0) => WaitForAll::No,

@@ -7,8 +7,8 @@ use std::net::IpAddr;
 
 /// Reads the nodes from `nodelist.node.*`, in cmap's order and without duplicate ids.
 ///
-/// Includes nodes that have neither `ring0_addr` nor `name`. The C program skips them, so the
-/// server miscounts the halves of the cluster.
+/// Nodes that have neither `ring0_addr` nor `name` are included. The C program skips such nodes, which makes the server miscalculate how many
+/// nodes are half of the cluster.
 pub(super) fn configured_nodes(cmap: &CmapSnapshot) -> Result<NodeList, ConfigFault> {
     let mut nodes = NodeList::default();
     for position in positions(cmap) {
@@ -29,7 +29,7 @@ pub(super) fn configured_nodes(cmap: &CmapSnapshot) -> Result<NodeList, ConfigFa
     }
 }
 
-/// Reads the names of the nodes: `name`, else a host name in `ring0_addr`.
+/// Reads each node's name from its `name` key. If the key is missing, `ring0_addr` is used instead, provided that it is a host name.
 pub fn node_names(cmap: &CmapSnapshot) -> NodeNames {
     positions(cmap)
         .filter_map(|position| Some((node_id(cmap, position).ok()?, node_name(cmap, position)?)))
@@ -44,7 +44,7 @@ fn node_name(cmap: &CmapSnapshot, position: &str) -> Option<NodeName> {
     Some(NodeName::new(name.as_bytes()))
 }
 
-/// Reads the addresses or host names of all links, each with its node.
+/// Reads the address or host name of every corosync link, paired with the id of its node.
 pub fn node_addresses(cmap: &CmapSnapshot) -> Vec<(NodeId, String)> {
     let mut found = Vec::new();
     for position in positions(cmap) {
@@ -84,8 +84,8 @@ fn places(list: &NodeList) -> BTreeSet<(NodeId, u32)> {
 
 /// Returns the host names that the caller has to resolve.
 ///
-/// corosync derives the id of a node without `nodeid` from the first IPv4 address of its name. Pass
-/// this address to [`CmapSnapshot::resolve`].
+/// If a node has no `nodeid`, corosync derives the id from the first IPv4 address of the node's host name. The caller must look up that address
+/// and pass it to [`CmapSnapshot::resolve`].
 pub fn unresolved_names(cmap: &CmapSnapshot) -> BTreeSet<String> {
     positions(cmap)
         .filter(|position| cmap.get(&key(position, "nodeid")).is_none())

@@ -11,11 +11,11 @@ use crate::client::local::Local;
 /// Result of a successful handshake with a server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Greeting {
-    /// Server id from the reply to INIT. If the server sent none, this is the identity derived from its certificate.
+    /// Server id from the reply to INIT. If the reply contains no id, the identity derived from the server's certificate is used instead.
     pub id: ServerIdentity,
     /// Random number that identifies the server process, if the server sent one.
     pub run: Option<u64>,
-    /// Whether the server supports leases, and so waits for the lease to expire after a disconnect. A C server does not.
+    /// Whether the server supports leases. Such a server waits for a disconnected node's lease to expire. C servers do not support leases.
     pub has_leases: bool,
     /// Ring that the node reported in INIT.
     pub ring: RingId,
@@ -25,13 +25,14 @@ pub struct Greeting {
     pub accepted_at: Time,
 }
 
-/// State of the grant from one server. It is kept when the connection closes, because the lease may still be valid.
+/// State of the grant from one server. The state outlives the connection, because the lease may still be valid after a disconnect.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Grant {
     /// [`Greeting::id`] of the last connection.
     id: ServerIdentity,
-    /// Identity under which the server appears in the agreement. It equals `id`, unless the server stored a random id
-    /// before it had certificates.
+    /// Identity under which the server appears in the agreement on arbiters.
+    ///
+    /// This is normally the same as `id`. The exception is a server that still uses a random id from before it had certificates.
     identity: ServerIdentity,
     /// [`Greeting::run`] of the last connection.
     run: Option<u64>,
@@ -40,7 +41,7 @@ pub struct Grant {
     connection: Option<Connection>,
     state: State,
     lease_source: LeaseSource,
-    /// Whether the lease remains valid for as long as votequorum keeps the vote from the last poll.
+    /// Whether the lease will last until the vote from the last poll times out in votequorum.
     covers_poll: bool,
 }
 
@@ -48,11 +49,12 @@ pub struct Grant {
 struct Connection {
     lease: Lease,
     has_leases: bool,
-    /// Whether the node has sent its list of configured nodes. A server that has crashed needs the list to know who may hold a grant.
+    /// Whether the node has sent its list of configured nodes. After a crash, the server needs this list to know which nodes may hold a grant.
     has_nodes: bool,
     /// Ring that the node reported last, in INIT or in a membership report.
     reported: RingId,
-    /// Whether the server has answered a membership report. Until then, it may give the vote to others without sending this node a NACK.
+    /// Whether the server has answered a membership report on this connection. Before its first answer, the server may give the vote to another
+    /// partition without sending this node a NACK.
     is_ring_known: bool,
 }
 
@@ -60,10 +62,10 @@ struct Connection {
 enum State {
     /// The server may give the vote to another partition at any time, without waiting for this node.
     Released,
-    /// The node holds no grant, but has not told the server that it has given up the vote.
+    /// The node holds no grant, but has not sent the server a release either.
     Undecided,
     Granted(RingId),
-    /// The node holds a grant, but must not poll with it until the server has made a new decision.
+    /// The node holds a grant, but must not use it to cast the vote until the server has made a new decision.
     Paused(RingId),
 }
 
@@ -108,13 +110,13 @@ impl Grant {
         self.ring().is_some()
     }
 
-    /// Whether the node holds a grant, or an ACK may be on its way.
+    /// Whether the node holds a grant, or is connected and could therefore receive one at any moment.
     pub(super) const fn may_be_held(&self) -> bool {
         self.is_held() || self.connection.is_some()
     }
 
-    /// Whether the server will wait for this node before it gives the vote to another partition. That wait ends when
-    /// the node confirms a NACK or its lease expires.
+    /// Whether the server is withholding the vote from other partitions on behalf of this node. The server does so until the node confirms a
+    /// NACK or the node's lease expires.
     pub fn waits(&self) -> bool {
         let is_ring_known = self.connection.is_some_and(|open| open.is_ring_known);
         self.state != State::Released && (is_ring_known || self.earlier_lease().is_some())
@@ -174,23 +176,26 @@ impl Grant {
         self.state == State::Granted(local.membership.ring())
     }
 
-    /// Whether the link is now closed, and was last connected to the server process `run`.
+    /// Whether the link is closed, and its last connection was to the server process identified by `run`.
     pub(super) fn is_disconnected_from(&self, run: u64) -> bool {
         self.run == Some(run) && self.connection.is_none()
     }
 
-    /// Whether both grants may come from the same server. An anonymous server matches any other, because a server may show its identity on
-    /// a TLS connection and none on a plain one.
+    /// Whether the two grants may come from the same server.
+    ///
+    /// An anonymous identity matches any other identity, because the same server can identify itself over TLS but be anonymous without TLS.
     pub(super) fn may_be_from(&self, other: &Self) -> bool {
         self.identity.may_be(other.identity)
             || [self.identity, other.identity].contains(&ServerIdentity::Anonymous)
     }
 
-    /// Whether the server has answered a request that was sent on this link after the handshake on `other` completed.
+    /// Whether this grant's lease was renewed by a request sent after the handshake of `other` completed.
     ///
-    /// A server accepts only one connection per node, so such an answer proves that a message on `other` cannot end this link's grant. An
-    /// open socket would not be proof, because the server may already have closed its end. The check fails for a grant kept from an earlier
-    /// connection, since that grant may come from a different server.
+    /// A server accepts only one connection per node. Such a renewal therefore proves that the server is using this connection, and that a
+    /// message on the other connection cannot end this grant. An open socket would not prove the same, because the server may already have
+    /// closed its end.
+    ///
+    /// Always returns `false` for a grant kept from an earlier connection, because that connection may have led to a different server.
     pub(super) fn was_renewed_after_handshake_of(&self, other: &Self) -> bool {
         !self.is_kept()
             && self
@@ -200,8 +205,9 @@ impl Grant {
 
     /// Returns the latest time at which the lease allows the node to cast the vote.
     ///
-    /// A lease that is shorter than votequorum's timeout normally allows no poll at all, so the result is a time in the past. There are two
-    /// exceptions: the partition is quorate even without the vote, or the connected server refuses a longer lease.
+    /// If the whole lease is shorter than votequorum's timeout, any vote would outlast the lease, so the result is a time in the past. As an
+    /// exception, such a short lease sets no limit if the partition is quorate without the vote, or if the connected server refuses a longer
+    /// lease.
     pub(super) fn limit(&self, local: &Local) -> Option<Time> {
         let lease = self.lease()?;
         let is_longest = !self.is_kept() && lease.is_longest(local.config.heartbeat);
@@ -265,8 +271,9 @@ impl Grant {
 
     /// Ends the lease of the earlier connection, because the link now leads to a different server.
     ///
-    /// If the nodes have an agreement, this also drops a grant that a proof would extend, because the grant may come from a server outside
-    /// the agreement. Without an agreement, any server under a configured name is acceptable.
+    /// If the nodes have agreed on their arbiters, the earlier grant may have come from a server outside that agreement. The grant is therefore
+    /// dropped, even if a [`Proof`] would keep it valid without a lease. If there is no agreement, any server with a configured host name is
+    /// acceptable.
     fn on_server_replaced(&mut self, local: &Local) {
         if let LeaseSource::Earlier(_) | LeaseSource::Ended = self.lease_source {
             self.lease_source = LeaseSource::Ended;
@@ -284,7 +291,7 @@ impl Grant {
 
     /// Records that the node is reporting `ring`.
     ///
-    /// Returns `None` if it must not do so yet, because it is disconnected or has not sent its list of configured nodes.
+    /// Returns `None` if the report must not be sent yet, because the node is disconnected or has not sent its list of configured nodes.
     pub(super) fn report_ring(&mut self, ring: RingId) -> Option<()> {
         self.connection
             .as_mut()
@@ -349,7 +356,7 @@ impl Grant {
         self.mark_released();
     }
 
-    /// Ends the grant if its lease has expired and no proof extends it. Returns whether it has ended.
+    /// Ends the grant if its lease has expired, unless `proof` allows the node to vote without a lease. Returns whether the grant was ended.
     pub(super) fn expire(&mut self, now: Time, local: &Local, proof: &Proof) -> bool {
         if self
             .connection_lease()

@@ -12,9 +12,9 @@ use crate::base::{Millis, Time, vote_times};
 /// Lease that limits how long this node may keep the server's vote.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Lease {
-    /// Heartbeat that the server uses if it rejects the pending change.
+    /// Heartbeat that remains in effect if the server rejects the pending heartbeat change.
     confirmed: Millis,
-    /// Heartbeat that determines the length of the lease: the shortest one that the server may be
+    /// Heartbeat from which the length of the lease is calculated. While a change is pending, this is the shortest value that the server may be
     /// using.
     heartbeat: Millis,
     /// Send time of the last message that the server has answered.
@@ -43,7 +43,7 @@ struct Change {
 impl Lease {
     /// Creates a lease after a server has accepted this node.
     ///
-    /// `heartbeat` was announced in a message sent at `renewed_at`.
+    /// `heartbeat` is the value that the node announced to the server, and `renewed_at` is the time at which that message was sent.
     pub const fn new(heartbeat: Millis, renewed_at: Time) -> Self {
         Self {
             confirmed: heartbeat,
@@ -58,7 +58,7 @@ impl Lease {
         }
     }
 
-    /// Returns the arguments of [`Lease::new`] for a lease that ends at the same time.
+    /// Returns the heartbeat and the time of the last renewal. Passing them to [`Lease::new`] creates a lease with the same expiry.
     pub const fn terms(&self) -> (Millis, Time) {
         (self.heartbeat, self.renewed_at)
     }
@@ -73,14 +73,19 @@ impl Lease {
 
     /// Returns the latest time at which the node may cast the vote.
     ///
-    /// votequorum keeps a vote for `timeout` after each poll, even if this process is killed, so at least that much of the lease must
-    /// remain. Returns `None` if the whole lease is shorter than `timeout`.
+    /// votequorum keeps a vote for `timeout` after each poll, even if this process is killed. The result is therefore the lease's expiry minus
+    /// `timeout`.
+    ///
+    /// Returns `None` if the whole lease is shorter than `timeout`.
     pub fn limit(&self, timeout: Millis) -> Option<Time> {
         let spare = vote_times::lease(self.heartbeat).0.checked_sub(timeout.0)?;
         Some(self.renewed_at.after(Millis(spare)))
     }
 
-    /// Whether the node cannot expect a longer lease, because it already uses the `usual` heartbeat or the server has rejected it.
+    /// Whether this is the longest lease that the node can expect to get.
+    ///
+    /// That is the case if the heartbeat is already at least `usual`, or if the server has rejected a change to `usual`. Returns `false` while
+    /// a request for a longer heartbeat is pending.
     pub(super) fn is_longest(&self, usual: Millis) -> bool {
         let is_growing = self.announced() > self.heartbeat;
         !is_growing && (self.refused == Some(usual) || self.heartbeat >= usual)
@@ -94,7 +99,7 @@ impl Lease {
         self.echo_reply_at
     }
 
-    /// Returns the time of the next echo request. `None` while one is pending.
+    /// Returns when the next echo request is due, or `None` if the previous request is still unanswered.
     pub fn next_echo(&self) -> Option<Time> {
         if self.echo_sent.is_some() {
             return None;
@@ -102,7 +107,7 @@ impl Lease {
         Some(self.renewed_at.after(vote_times::echo(self.heartbeat)))
     }
 
-    /// Registers the next echo request and returns its sequence number. `None` while one is pending.
+    /// Records a new echo request and returns its sequence number. Returns `None` if the previous request is still unanswered.
     pub(super) const fn start_echo(&mut self, now: Time) -> Option<u32> {
         if self.awaits_echo() {
             return None;
@@ -114,7 +119,7 @@ impl Lease {
 
     /// Renews the lease after an echo reply. Returns the round-trip time in milliseconds.
     ///
-    /// `None` if no request with this number is pending.
+    /// Returns `None` if no request with the sequence number `seq` is pending.
     pub(super) fn on_echo_reply(&mut self, seq: u32, now: Time) -> Option<u64> {
         if seq != self.echo_seq {
             return None;
@@ -135,16 +140,16 @@ impl Lease {
         self.change.map_or(self.confirmed, |change| change.to)
     }
 
-    /// Whether a shorter heartbeat may be announced.
+    /// Whether the node may ask the server for a shorter heartbeat.
     ///
-    /// `false` while a change is unanswered, and after the server has rejected one.
+    /// Returns `false` if a heartbeat change is still unanswered, or if the server has rejected an earlier change.
     pub const fn may_shorten(&self) -> bool {
         self.change.is_none() && !self.has_refused
     }
 
-    /// Records that message `seq` has announced the heartbeat `to`.
+    /// Records that the node has requested the new heartbeat `to` in message `seq`.
     ///
-    /// A shorter heartbeat applies at once, a longer one only after the server has confirmed it.
+    /// A shorter heartbeat takes effect immediately. A longer heartbeat only takes effect once the server has confirmed it.
     pub(super) fn announce(&mut self, to: Millis, seq: u32, now: Time) {
         // The server may accept an earlier change that is still pending and then reject this one, so assume the shorter value.
         self.confirmed = self.confirmed.min(self.announced());

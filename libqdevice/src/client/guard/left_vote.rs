@@ -10,12 +10,12 @@ use crate::client::left_vote::LeftVote;
 use crate::wire::is_same_host;
 use std::collections::BTreeMap;
 
-/// Restart of the daemon. `hosts` contains the host name of each server, indexed by link.
+/// Methods that preserve the vote across a restart of the daemon. `hosts` contains the host name of each server, indexed by link.
 impl Guard {
     /// Returns the action that saves the vote for the next daemon and exits this process.
     ///
-    /// Returns `None` unless a majority of the leases lasts as long as votequorum will keep the vote. Leases with the short heartbeat never
-    /// do, but that heartbeat is only used while the cluster is quorate without the vote.
+    /// Returns `None` unless a majority of the leases will last until the vote times out in votequorum. A lease with the shortened heartbeat
+    /// never lasts that long. This is harmless, because the heartbeat is only shortened while the cluster is quorate without the vote.
     pub fn leave_vote(&self, hosts: &[&str], local: &Local, quorum: &Quorum) -> Option<Permit> {
         let cast_at = self.polls.cast_at()?;
         let mut kept = BTreeMap::new();
@@ -56,10 +56,10 @@ impl Guard {
         Some(Permit::new(0, Action::LeaveVote(left)))
     }
 
-    /// Restores the grants that the previous daemon saved, and takes over its vote if they form a majority.
+    /// Restores the grants that the previous daemon saved. If the grants form a majority, this daemon also inherits the vote.
     ///
-    /// Does nothing after the first poll, because the node may have released a grant since. For the same reason, the
-    /// caller must use each saved record only once.
+    /// Restoring a grant that the node has released in the meantime would be unsafe. This method therefore does nothing after the first poll,
+    /// and the caller must use each saved record only once.
     pub fn resume(
         &mut self,
         left: &LeftVote,

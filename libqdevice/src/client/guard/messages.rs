@@ -14,12 +14,14 @@ use crate::wire::{Echo, LeaseUpdate, Message, NodeListKind, NodeListReport, Opti
 pub struct Report {
     pub seq: u32,
     pub heuristics: Heuristics,
-    /// Whether to report that the node still holds a grant for this ring, so that the server renews it.
+    /// Whether to tell the server that the node still holds a grant for this ring. The server can then renew that grant.
     pub mentions_grant: bool,
 }
 
 impl Guard {
-    /// Returns the message that lists the configured nodes. `last_server` says whether the last vote came from this server or another.
+    /// Returns the message that lists the configured nodes.
+    ///
+    /// `last_server` tells the receiving server whether the node got its last vote from the same server or from a different one.
     pub fn report_nodes(
         &mut self,
         server: usize,
@@ -72,7 +74,9 @@ impl Guard {
         Some(Permit::new(server, Action::Send(Message::NodeList(list))))
     }
 
-    /// Returns an echo request, whose reply renews the lease. `None` without a connection, and while a request is pending.
+    /// Returns an echo request to send to `server`. The server's reply renews the lease.
+    ///
+    /// Returns `None` if there is no connection, or if the previous request is still unanswered.
     pub fn request_echo(&mut self, server: usize, now: Time) -> Option<Permit> {
         let seq = self.grants[server]
             .connection_lease_mut()?
@@ -81,13 +85,13 @@ impl Guard {
         Some(Permit::new(server, Action::Send(request)))
     }
 
-    /// Returns the message that changes the heartbeat, and with it the length of the lease.
+    /// Returns the message that changes the heartbeat, which determines the length of the lease.
     ///
-    /// Returns `None` if there is no connection, or if the server might not wait long enough with the new heartbeat because:
+    /// Returns `None` if there is no connection. Also returns `None` in the following cases, in which the server might hand over the vote too early:
     ///
-    /// - it is longer than the heartbeat that the server assumes after a crash,
-    /// - it is shorter than the heartbeat of an earlier lease that has not expired, or
-    /// - it is shorter than usual, yet its lease is still just long enough to allow a poll.
+    /// - `heartbeat` is longer than the maximum that the server assumes after a crash.
+    /// - A lease from an earlier connection is still valid, and has a longer heartbeat.
+    /// - `heartbeat` is only slightly shorter than usual, so its lease would still allow the node to cast the vote.
     pub fn change_heartbeat(
         &mut self,
         server: usize,
@@ -117,12 +121,13 @@ impl Guard {
         Some(Permit::new(server, Action::Send(change)))
     }
 
-    /// Releases a grant and returns the goodbye message, which lets the server hand over the vote without waiting for the lease.
+    /// Releases the grant from `server` and returns a goodbye message. The goodbye lets the server hand over the vote before the lease expires.
     ///
-    /// The daemon must send the message after this event's poll, and only if the poll succeeds. The guard ignores any further ACK on the
-    /// connection, because the server no longer honours its lease.
+    /// The daemon must first perform the poll for the current event, and only send the goodbye if that poll succeeds. The server no longer
+    /// honours the lease after a goodbye, so the guard ignores any further ACK on the connection.
     ///
-    /// Returns `None` if the message could also end a grant that is held on another link. The server then waits for the lease to expire.
+    /// Returns `None` if another link may hold a grant from the same server, because the goodbye would end that grant too. The server then
+    /// waits for the lease to expire.
     pub fn say_goodbye(&mut self, server: usize, seq: u32) -> Option<Permit> {
         let may_send = !self.may_end_other_grant(server);
         self.grants[server].release();
@@ -132,9 +137,10 @@ impl Guard {
         may_send.then(|| Permit::new(server, Action::SendGoodbye(goodbye)))
     }
 
-    /// Ends the lease and returns the message that tells the server that this process is exiting.
+    /// Ends the lease and returns an exit notice to send to `server`.
     ///
-    /// The server still waits for the last poll to time out, but knows that the process will not cast the vote in a later ring.
+    /// The notice promises that this process will not cast the vote in any later ring. The vote that has already been cast stays in effect
+    /// until it times out in votequorum, so the server still waits for that timeout.
     pub fn announce_end(&mut self, server: usize, seq: u32) -> Permit {
         self.on_closed(server);
         self.end_lease(server);

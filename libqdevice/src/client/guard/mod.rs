@@ -4,12 +4,13 @@
 //! *waits* for a node by withholding the vote from other partitions until the node's lease expires or the node *releases* its grant, either
 //! by confirming a NACK or by saying goodbye. The guard maintains the invariant with four rules:
 //!
-//! 1. It casts the vote only in the ring for which it was granted, and only if the leases will last until votequorum times the poll out.
+//! 1. The guard casts the vote only in the ring for which it was granted, and only if the leases will last until the vote times out in votequorum.
 //!    The vote therefore expires in time even if this process is killed.
-//! 2. It withdraws the vote as soon as too few grants remain, and again if a delayed corosync message restores the vote.
-//! 3. While a new ring is forming, it gives up the previous ring's quorum as soon as too few servers are waiting.
-//! 4. It releases a grant only after votequorum has accepted the withdrawal. If the node's quorum depended on that grant, the
-//!    confirmation of a NACK also waits for the quorum notification, except with a C server or after two thirds of `sync_timeout`. Because two names may lead to the same server, it delays a release that could end another link's grant.
+//! 2. The guard withdraws the vote as soon as too few grants remain, and again if a delayed corosync message restores the vote.
+//! 3. While a new ring is forming, the guard gives up the previous ring's quorum as soon as too few servers are waiting.
+//! 4. The guard releases a grant only after votequorum has accepted the withdrawal. If the node's quorum depended on that grant, the confirmation of
+//!    a NACK also waits for the quorum notification, except with a C server or after two thirds of `sync_timeout`. Two host names may lead to the
+//!    same server, so the guard also delays a release that could end another link's grant.
 //!
 //! A vote needs no lease if the node has a [`Proof`], or if an administrator has [forced](Guard::force) it.
 //!
@@ -51,7 +52,7 @@ pub struct Guard {
     grants: Vec<Grant>,
     polls: Polls,
     proof: Proof,
-    /// The ring in which an administrator has forced the vote, and the time by which the absent nodes' leases will have expired.
+    /// The ring in which an administrator has forced the vote, and the time at which the forced vote takes effect.
     forced: Option<(RingId, Time)>,
     outbox: Outbox,
     /// Servers whose grants the node has started to release during the current event.
@@ -93,7 +94,7 @@ impl Guard {
         self.grants[server].open(greeting, local);
     }
 
-    /// Records the identity of the connected server, which is compared with the one in the agreement.
+    /// Records the identity of the connected server. The identity is later checked against the agreement on arbiters.
     pub fn on_identity(&mut self, server: usize, identity: ServerIdentity, local: &Local) {
         self.grants[server].identify(identity, local);
     }
@@ -122,7 +123,7 @@ impl Guard {
         lease.is_some_and(|lease| lease.on_refused(seq))
     }
 
-    /// Records the vote in a server's reply. Ignores a vote for any ring but the one that the node reported last.
+    /// Records the vote in a server's reply. The vote is ignored unless `ring` is the ring that the node last reported to that server.
     pub fn on_reply(&mut self, server: usize, vote: Vote, ring: RingId) {
         if !self.grants[server].is_reported(ring) {
             return;
@@ -139,7 +140,7 @@ impl Guard {
         }
     }
 
-    /// Records a vote that a server has pushed. Returns the confirmation to send, or `None` if the vote must be withdrawn first.
+    /// Records a vote that a server has pushed. Returns the confirmation to send, or `None` if the node must first withdraw its own vote.
     ///
     /// A NACK for an outdated ring is confirmed immediately, unless the node may be using a grant from the same server.
     pub fn on_push(&mut self, server: usize, vote: Vote, ring: RingId, seq: u32) -> Option<Permit> {
@@ -166,15 +167,14 @@ impl Guard {
         Some(Permit::new(server, Action::Send(confirmation)))
     }
 
-    /// Records that a connection has closed. The lease remains valid if the server honours it after a disconnect.
+    /// Records that the connection to `server` has closed. If the server supports leases, the lease remains valid until it expires.
     pub fn on_closed(&mut self, server: usize) {
         self.outbox.forget(server);
         self.grants[server].close();
     }
 
-    /// Records that the server process `run` has rejected link `new` as a duplicate connection.
-    ///
-    /// If link `old` led to the same process and both links are closed, the grant moves from `old` to `new`.
+    /// Records that a server has rejected the link `new` as a duplicate connection. `run` identifies the server process. If the link `old` was last
+    /// connected to the same process and both links are now closed, the grant moves from `old` to `new`.
     pub fn on_other_name(&mut self, old: usize, new: usize, run: u64) {
         if self.grants[old].is_disconnected_from(run)
             && self.grants[new].connection_lease().is_none()
@@ -219,12 +219,13 @@ impl Guard {
         }
     }
 
-    /// Records that corosync has delivered a message that this daemon sent after starting the current [probe](Self::probe_ring).
+    /// Records that corosync has delivered one of this daemon's own messages. The message must have been sent after the current
+    /// [probe](Self::probe_ring) started.
     pub fn on_probe_delivered(&mut self) {
         self.proof.on_probe_delivered();
     }
 
-    /// Records that this daemon has joined a process group, which corosync only allows once the ring has formed.
+    /// Records that this daemon has joined a process group. corosync only allows joining in a formed ring, so the ring must have formed.
     pub fn on_group(&mut self) {
         self.proof.note_formed_at_start();
     }
@@ -235,7 +236,7 @@ impl Guard {
         self.polls.on_busy(now);
     }
 
-    /// Records that votequorum has rejected the last poll because it has already moved to a newer ring.
+    /// Records that the last poll was rejected because votequorum has already moved to a newer ring.
     pub fn on_old_ring(&mut self) {
         self.outbox.requeue();
         self.polls.on_old_ring();
@@ -244,9 +245,9 @@ impl Guard {
 
 /// Commands from an administrator.
 impl Guard {
-    /// Forces the vote in this ring, because an administrator has confirmed that the absent nodes are off. Returns when it takes effect.
+    /// Forces the vote in this ring after an administrator has confirmed that the absent nodes are off. Returns when the vote takes effect.
     ///
-    /// The delay starts now even if this node lost its arbiter long ago, because an absent node may have only just renewed its lease.
+    /// An absent node may have just renewed its lease, even if this node lost its arbiter long ago. The vote therefore waits for the longest lease.
     pub fn force(&mut self, now: Time, local: &Local) -> Time {
         let starts_at = now.after(local.longest_vote());
         self.forced = Some((local.membership.ring(), starts_at));
@@ -261,7 +262,7 @@ impl Guard {
         self.grants[server].pause();
     }
 
-    /// Ends a lease left over from an earlier connection. The grant ends with it, unless a [`Proof`] holds.
+    /// Ends a lease left over from an earlier connection. The grant ends too, unless a [`Proof`] allows the node to vote without a lease.
     pub fn end_lease(&mut self, server: usize) {
         self.grants[server].end_earlier_lease();
     }
@@ -271,7 +272,8 @@ impl Guard {
         self.grants[server].give_up();
     }
 
-    /// Queues an announcement, which is sent once votequorum has accepted any withdrawal that the announced agreement requires.
+    /// Queues an announcement of this node's agreement. If that agreement requires the node to withdraw its vote, the announcement is only sent after
+    /// votequorum has accepted the withdrawal.
     pub fn announce(&mut self, server: usize, relay: Relay) {
         self.outbox.hold(server, Message::Relay(relay));
     }
@@ -280,15 +282,14 @@ impl Guard {
         self.forced = None;
     }
 
-    /// Starts a probe, which checks that the ring was intact when the leases began. Returns whether the caller must
-    /// send a message to the ring.
+    /// Starts a probe if one is needed. If this returns `true`, the caller must send a message to its own ring. Delivery of that message proves that
+    /// the ring was still intact when the node's leases began.
     pub fn probe_ring(&mut self, now: Time, local: &Local) -> bool {
         has_lease_majority(&self.grants, &self.quorum, now) && self.proof.begin_probe(local)
     }
 
-    /// Returns the action that cancels votequorum's `wait_for_all`, or `None` if that would be unsafe.
-    ///
-    /// It is safe if the vote is forced, or if this ring [has served](Proof::has_served) before and is casting the vote again.
+    /// Returns the action that cancels votequorum's `wait_for_all`, or `None` if cancelling would be unsafe. Cancelling is safe if the vote is
+    /// forced, or if this ring [has already been quorate with the vote](Proof::has_served) and the node is now casting the vote again.
     pub fn cancel_wait_for_all(&self, now: Time, local: &Local) -> Option<Permit> {
         let has_regained_vote = self.proof.has_served() && self.polls.cast_at().is_some();
         (has_regained_vote || self.is_forced(now, local))
@@ -301,13 +302,12 @@ impl Guard {
     /// Value of [`limit`](Self::limit) when there is no deadline for casting the vote.
     pub const UNLIMITED: Time = Time::from_millis(u64::MAX);
 
-    /// Whether a server has granted the vote for the current ring, and has not asked the node to wait since.
+    /// Whether the node holds a grant from `server` for the current ring. Returns `false` while the grant is [paused](Self::pause).
     pub fn backs(&self, server: usize, local: &Local) -> bool {
         self.grants[server].is_active(local)
     }
 
-    /// Returns the latest time at which a server's grant allows the vote to be cast, or `None` if it does not
-    /// [back](Self::backs) this ring.
+    /// Returns the deadline for casting the vote with the grant from `server`, or `None` if there is no [usable grant](Self::backs) for this ring.
     pub fn limit(&self, server: usize, local: &Local) -> Option<Time> {
         if !self.backs(server, local) {
             None
@@ -339,10 +339,10 @@ impl Guard {
                 && quorum.suffice(|server| self.allows_poll(server, now, local))
     }
 
-    /// Whether the node must not cast the vote, regardless of the grants that it holds.
+    /// Whether the node must not cast the vote, regardless of its grants.
     ///
-    /// If `wait_for_all` ends while the vote is already cast, the node keeps casting it, because the quorum
-    /// notification is about to follow.
+    /// One reason to abstain is that `wait_for_all` has ended while the node is inquorate. This reason does not apply if the node is already casting
+    /// the vote, because votequorum is then about to send a quorum notification.
     pub fn must_abstain(&self, local: &Local) -> bool {
         local.withholds_vote()
             || self.proof.doubts_quorum(local)
@@ -359,7 +359,7 @@ impl Guard {
         has_enough_votes && !local.withholds_vote() && !self.proof.has_lost_wait(local)
     }
 
-    /// Whether a majority of the grants will remain valid until votequorum times out the last poll.
+    /// Whether a majority of the grants will remain valid until the vote from the last poll times out in votequorum.
     pub fn is_covered(&self, quorum: &Quorum) -> bool {
         quorum.suffice(|server| self.grants[server].covers_poll())
     }
@@ -383,14 +383,15 @@ impl Guard {
             .min()
     }
 
-    /// Ends a server's grant if its lease has expired and no proof holds. Returns whether the grant, or the server's wait, has just ended.
+    /// Ends the grant from `server` if its lease has expired, unless a [`Proof`] allows the node to vote without a lease. Returns `true` if the grant
+    /// has just ended, or if the server has just stopped withholding the vote from other partitions.
     pub fn expire(&mut self, server: usize, now: Time, local: &Local) -> bool {
         self.proof
             .expire(now, |at| has_lease_majority(&self.grants, &self.quorum, at));
         self.grants[server].expire(now, local, &self.proof)
     }
 
-    /// Ends the grants on closed links that may be aliases of a server whose grant is being released. Returns those links.
+    /// Ends the grant on each closed link that may be an alias of a link being released. Returns the links whose grants were ended.
     pub fn end_other_names(&mut self, quorum: &Quorum) -> Vec<usize> {
         let ended: Vec<usize> = (0..self.grants.len())
             .filter(|server| self.is_alias_of_released(*server, quorum))
@@ -401,7 +402,9 @@ impl Guard {
         ended
     }
 
-    /// A false negative is harmless here, because [`may_end_other_grant`](Self::may_end_other_grant) then delays the release.
+    /// Whether the link `server` is closed, still holds a grant, and may lead to the same server as a link being released.
+    ///
+    /// A false negative is harmless, because [`may_end_other_grant`](Self::may_end_other_grant) then delays the release.
     fn is_alias_of_released(&self, server: usize, quorum: &Quorum) -> bool {
         let grant = &self.grants[server];
         let mut released = self
@@ -418,11 +421,10 @@ impl Guard {
             })
     }
 
-    /// Whether a release on link `released` could also end a grant that the node holds, or is about to receive, on another link.
-    ///
-    /// Two host names may lead to the same server even if they have shown different identities. The other link is only known to be safe if
-    /// both belong to the same set of arbiters and are not known aliases,
-    /// or if its lease was renewed after the handshake on `released`.
+    /// Whether sending a release on the link `released` could also end a current or imminent grant on another link. This can happen because two host
+    /// names may lead to the same server, even if their identities differ. Another link is only known to be unaffected in two cases:
+    /// - Both links belong to the same set of arbiters, and are not known to be aliases.
+    /// - The other link's lease was renewed after the handshake on `released`.
     fn may_end_other_grant(&self, released: usize) -> bool {
         self.grants.iter().enumerate().any(|(server, grant)| {
             server != released
@@ -433,7 +435,7 @@ impl Guard {
         })
     }
 
-    /// Ends the grants, the forced vote and the timers that are no longer valid. [`settle`](Self::settle) calls this first.
+    /// Discards any grant, forced vote or timer that is no longer valid. This is the first step of [`settle`](Self::settle).
     pub fn review(&mut self, now: Time, local: &Local, quorum: &Quorum) {
         for server in 0..self.grants.len() {
             self.expire(server, now, local);
@@ -451,7 +453,7 @@ impl Guard {
         self.update_poll_coverage(local);
     }
 
-    /// Finishes an event by deciding on the poll, and returns it with the queued messages that are now safe to send.
+    /// Decides how to poll votequorum at the end of an event. Returns the poll, and the queued messages that are now safe to send.
     ///
     /// The guard follows the policy's `wish` if that is safe, and withdraws the vote on its own initiative when necessary.
     pub fn settle(&mut self, wish: Wish, now: Time, local: &Local, quorum: &Quorum) -> Settlement {
@@ -481,9 +483,7 @@ impl Guard {
         }
     }
 
-    /// Whether the node must withdraw the vote now, even though the policy has not asked for it.
-    ///
-    /// The answer depends on the state in which the last poll has left votequorum. The first case that matches applies.
+    /// Whether the node must withdraw the vote now, even though the policy has not requested a withdrawal. The first matching case below decides.
     fn must_withdraw(&self, now: Time, local: &Local, quorum: &Quorum) -> bool {
         // This daemon has not polled yet, so corosync is not waiting for it. However, votequorum may still hold the vote of a killed
         // predecessor, which has to be withdrawn before the node releases a grant (rule 4).
@@ -515,8 +515,8 @@ impl Guard {
         is_vote_invalid && may_poll_now
     }
 
-    /// Whether a server will still be waiting for this node after the current event. It will not if a held confirmation is about to be sent
-    /// because the wait for the quorum notification has timed out.
+    /// Whether `server` will still withhold the vote from other partitions after the current event. Returns `false` if the node has given up waiting
+    /// for the quorum notification, and is therefore about to confirm the server's NACK.
     fn keeps_waiting(&self, server: usize) -> bool {
         let is_confirming = self.outbox.unconfirmed().any(|to| to == server);
         self.grants[server].waits() && (!is_confirming || self.polls.may_await_notification())
@@ -533,7 +533,7 @@ impl Guard {
         for grant in &mut self.grants {
             grant.set_covers_poll(false);
             if forms_without_vote && grant.waits() && !grant.is_held() {
-                // Without a grant, the server only waits for a node that it knows to be quorate, and it may never learn that of this ring.
+                // A server only waits for a node without a grant if it knows that the node is quorate. It may never get such a report for this ring.
                 grant.mark_released();
             }
         }
@@ -545,8 +545,8 @@ impl Guard {
         Permit::new(0, cast)
     }
 
-    /// Marks the grants that last until votequorum times out the last poll. A grant stays marked even if its heartbeat is shortened later,
-    /// because the server remembers the longer lease.
+    /// Marks each grant that will last until the vote from the last poll times out in votequorum. A grant stays marked even if its heartbeat is
+    /// shortened later, because the server still honours the earlier, longer lease.
     fn update_poll_coverage(&mut self, local: &Local) {
         for server in 0..self.grants.len() {
             let covers_poll = self.polls.cast_at().is_some_and(|at| {
@@ -556,8 +556,8 @@ impl Guard {
         }
     }
 
-    /// Returns the queued messages that are now safe to send (rule 4). Every message waits until votequorum has accepted the last
-    /// poll. A NACK confirmation also waits for the quorum notification, and while it could end another link's grant.
+    /// Returns the queued messages that are now safe to send (rule 4). No message is sent until votequorum has accepted the last poll. A NACK
+    /// confirmation is also held back if the quorum notification is still outstanding, or if confirming could end another link's grant.
     fn flush_outbox(&mut self, local: &Local, quorum: &Quorum) -> Vec<Permit> {
         // A joining node has never cast the vote.
         let is_vote_known = local.is_joining || self.polls.is_vote_known();

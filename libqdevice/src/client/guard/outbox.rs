@@ -8,7 +8,8 @@ use crate::wire::Message;
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
 pub(super) struct Outbox {
     held: Vec<(usize, Message)>,
-    /// Messages handed to the daemon after the last event. They are kept because the daemon discards them if the poll fails.
+    /// Copies of the messages passed to the daemon after the last event. If the poll fails, the daemon discards the messages without sending
+    /// them, and these copies are queued again.
     in_flight: Vec<(usize, Message)>,
 }
 
@@ -32,7 +33,7 @@ impl Outbox {
         self.held.push((server, message));
     }
 
-    /// Puts the last event's messages back in the queue after its poll has failed.
+    /// Queues the messages from the last event again, because the poll failed and they were not sent.
     pub(super) fn requeue(&mut self) {
         self.held.append(&mut self.in_flight);
     }

@@ -10,38 +10,43 @@ pub struct Polls {
     last: Option<(Time, bool)>,
     effect: Effect,
     notification_wait: NotificationWait,
-    /// Whether a notification since the last poll has reported a quorum that is only possible with the vote.
+    /// Whether votequorum has included the device's vote in its total since the last poll. This is inferred when votequorum reports quorum for
+    /// a partition that would be inquorate without the vote.
     has_counted_vote: bool,
-    /// Whether votequorum rejected the last poll because it is in a newer ring, which it has not reported to the daemon yet.
+    /// Whether votequorum rejected the last poll because of a new ring that the daemon has not been notified of yet.
     is_rejected: bool,
 }
 
 /// Effect of the last poll.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
 enum Effect {
-    /// A new ring is forming, so the last poll no longer applies and corosync is waiting for a new one.
+    /// A new ring is forming, so the last poll no longer applies. corosync is waiting for a poll with the new ring id.
     #[default]
     Outdated,
     /// No failure has been reported.
     Accepted,
-    /// corosync was busy, so an earlier poll is still in effect. `retry_at` becomes `None` when the retry is due.
+    /// The poll failed because corosync was busy, so an earlier poll is still in effect. `retry_at` is the time of the next attempt, or `None`
+    /// once that time has passed.
     Failed { retry_at: Option<Time> },
 }
 
-/// Limit on how long a NACK confirmation is held back until votequorum reports the loss of quorum.
+/// Time limit for holding back a NACK confirmation while the node waits for votequorum to report the loss of quorum.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
 enum NotificationWait {
-    /// There is no limit in a formed ring. If the token is lost, the notification only arrives in the next ring.
+    /// The ring has formed, so the node waits for the quorum notification without a time limit. If the ring loses its token, the notification
+    /// does not arrive until the next ring.
     #[default]
     Unlimited,
-    /// A forming ring has a deadline. A member whose daemon is dead delays the notification for `sync_timeout`, and by then the winning
-    /// partition would have lost its quorum too.
+    /// The ring is forming, so the node only waits for the quorum notification until this time.
+    ///
+    /// The limit matters if another member's daemon is dead, which delays the notification by `sync_timeout`. The winning partition cannot get
+    /// the vote until this node confirms its NACK, and would lose quorum during such a long wait.
     Until(Time),
     TimedOut,
 }
 
 impl Polls {
-    /// Delay before a poll is repeated, if corosync was busy. The C program waits for its next poll interval.
+    /// Delay before retrying a poll that failed because corosync was busy. The C program instead waits until its next regular poll.
     pub const RETRY_DELAY: Millis = Millis(100);
 
     /// Returns the time of the last poll, and whether it cast the vote.
@@ -49,7 +54,7 @@ impl Polls {
         self.last
     }
 
-    /// Returns when the vote was last cast in the current ring. `None` if it is withdrawn.
+    /// Returns when the vote was last cast in the current ring, or `None` if the node is not casting the vote.
     pub fn cast_at(&self) -> Option<Time> {
         match self.last {
             Some((at, true)) if !self.is_due() => Some(at),
@@ -71,7 +76,7 @@ impl Polls {
         self.effect == Effect::Accepted && self.cast_at().is_none()
     }
 
-    /// Whether votequorum appears to be counting a vote that was withdrawn, which a delayed corosync message can cause.
+    /// Whether the vote appears to be in effect again although the node has withdrawn it. A delayed corosync message can restore an old vote.
     pub(super) fn may_be_restored(&self) -> bool {
         self.is_withdrawn() && self.has_counted_vote
     }

@@ -35,7 +35,7 @@ use crate::base::{Algorithm, Millis, Quorate, Time, Vote, vote_times};
 use crate::client::local::Local;
 use crate::vote::WaitForAll;
 
-/// The history from which the node determines whether it may keep the vote without a lease.
+/// State that the node tracks to prove that no other partition can become quorate. With such a proof, the node may keep the vote without a lease.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
 pub struct Proof {
     absent_quorum: AbsentQuorum,
@@ -44,14 +44,15 @@ pub struct Proof {
     own_quorum: OwnQuorum,
 }
 
-/// Whether this node has held leases continuously since before any node outside its ring could have served.
+/// Whether this node is known to have held leases without a gap since before the cluster split. If so, no node outside its ring can have
+/// received the vote in the meantime.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
 enum Continuity {
     #[default]
     Unknown,
     /// The node has sent a probe message to its ring, and has held leases ever since.
     Probing,
-    /// corosync has delivered the probe, so the ring was still intact when it was sent.
+    /// corosync has delivered the probe message, which proves that the ring was still intact when the message was sent.
     Known,
 }
 
@@ -60,19 +61,24 @@ enum Continuity {
 enum Service {
     #[default]
     None,
-    /// The node is quorate, but must remain so until this time. Before then, an absent C node could still get the vote and keep it.
+    /// The node is quorate, but an absent C node could still get the vote and keep it without a lease. The value is the time at which that risk
+    /// ends. [`Proof::has_served`] only becomes `true` if the node stays quorate until then.
     CountsFrom(Time),
     Counts,
 }
 
-/// How recently this node's quorum was confirmed. While the node is alone, the others' proof assumes that its old quorum ends in time.
+/// How up to date this node's quorum state is.
+///
+/// A node keeps the previous ring's quorum while a new ring forms. The other nodes assume in their [`Proof`] that an isolated node loses this
+/// old quorum within a time limit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
 enum OwnQuorum {
-    /// The quorum dates from before the daemon started, and votequorum does not say whether the ring has formed.
+    /// The quorum state dates from before the daemon started. It may belong to an earlier ring, because votequorum does not report whether the
+    /// current ring has finished forming.
     #[default]
     Inherited,
     Current,
-    /// The node is alone in a ring that is still forming. The other nodes assume that its old quorum ends by this time.
+    /// This node is alone in a ring that is still forming. The other nodes assume that it will have lost the previous ring's quorum by this time.
     Until(Time),
     Outdated,
 }
@@ -82,13 +88,17 @@ enum OwnQuorum {
 enum AbsentQuorum {
     /// Either no node is absent, or the absent nodes lost their quorum while this node held the vote.
     Lost,
-    /// The absent nodes may keep their old quorum until this time. They may also still get the vote, because this node
-    /// has not cast it in the current ring yet.
+    /// This node has not cast the vote in the current ring yet, so the arbiter could still choose the absent nodes. The value is the time until
+    /// which the absent nodes may remain quorate from the previous ring.
     BeforeVote(Time),
-    /// This node has cast the vote, but the absent nodes may keep their old quorum until this time.
+    /// This node has cast the vote in the current ring. The value is the time until which the absent nodes may remain quorate from an earlier ring.
     Until(Time),
-    /// The absent nodes may have had the vote since all nodes were last together. This is assumed after a daemon start, a withdrawal, a gap
-    /// between leases, a change of the node list, or a ring that began without `wait_for_all`.
+    /// The absent nodes may have received the vote at some point after the split. This node assumes so after any of these events:
+    ///
+    /// - Its daemon has started.
+    /// - It has withdrawn the vote, or has had a gap between leases.
+    /// - The node list has changed.
+    /// - A ring has started without `wait_for_all`.
     #[default]
     Unknown,
 }
@@ -108,7 +118,10 @@ impl Proof {
         local.algorithm_keeps_vote(wait_for_all)
     }
 
-    /// Whether this node has been quorate with the vote in the current ring, which means that no node outside the ring has a proof.
+    /// Whether this node has been quorate in the current ring while casting the vote.
+    ///
+    /// If so, no node outside the ring can have a [`Proof`]. A proof requires uninterrupted leases, and this ring only got the vote after the
+    /// leases of all outside nodes had ended.
     pub const fn has_served(&self) -> bool {
         matches!(self.service, Service::Counts)
     }
@@ -118,11 +131,13 @@ impl Proof {
         self.continuity == Continuity::Probing
     }
 
-    /// Whether votequorum has stopped waiting for all nodes on this isolated, inquorate node, although the others may rely on that wait.
+    /// Whether `wait_for_all` has ended unexpectedly while this node is alone and inquorate. The other nodes may rely on this node still waiting.
     ///
-    /// Only a delayed corosync message causes this state. If an administrator cancels the wait, the node either becomes quorate or starts
-    /// waiting again. A node that has already served in this ring is exempt, because the others cannot have a proof, and a brief outage of
-    /// its arbiter would otherwise stop it permanently.
+    /// Only a delayed corosync message causes this state. An administrator who cancels the wait does not cause it, because the node then either
+    /// becomes quorate or starts waiting again.
+    ///
+    /// Returns `false` if the node [has already been quorate with the vote](Self::has_served) in this ring, because the other nodes cannot be
+    /// relying on the wait in that case. Without this exception, a brief outage of the arbiter would leave the node inquorate permanently.
     pub fn has_lost_wait(&self, local: &Local) -> bool {
         let membership = &local.membership;
         membership.has_ended_wait
@@ -132,7 +147,7 @@ impl Proof {
             && may_others_rely_on_wait(local)
     }
 
-    /// Whether this node may have kept its old quorum for longer than the other nodes' proof assumes.
+    /// Whether this node may have kept the quorum of an earlier ring for longer than the other nodes assume in their [`Proof`].
     pub fn doubts_quorum(&self, local: &Local) -> bool {
         matches!(self.own_quorum, OwnQuorum::Inherited | OwnQuorum::Outdated)
             && local.absent_nodes() > 0
@@ -146,10 +161,11 @@ impl Proof {
         }
     }
 
-    /// Handles a new ring by calculating how long an absent node may remain quorate, even if its daemon is dead.
+    /// Records a new ring, and calculates how long an absent node may remain quorate, even if that node's daemon is dead.
     ///
-    /// The absent node may start its new ring later than this one, and then keeps its quorum for its own `sync_timeout`. A node only
-    /// announces that it waits for all nodes if its `sync_timeout` is at most three times its `timeout`, which bounds that time.
+    /// The absent node may notice the split later than this node, and then stays quorate for its own `sync_timeout`. The calculation assumes
+    /// that `sync_timeout` is at most three times `timeout`. This is safe because a proof requires every node to announce `wait_for_all`, and a
+    /// node with a longer `sync_timeout` does not announce it.
     pub(super) fn on_ring(&mut self, now: Time, local: &Local) {
         self.absent_quorum = if local.absent_nodes() == 0 {
             AbsentQuorum::Lost
@@ -183,8 +199,11 @@ impl Proof {
         };
     }
 
-    /// Records that the vote was cast. The first such poll in a ring extends the wait, because until then the absent node may have had the
-    /// vote and started yet another ring.
+    /// Records that this node has cast the vote.
+    ///
+    /// Until this node's first vote in a ring, the absent node may have had the vote instead. If the absent node has just started another ring,
+    /// it stays quorate for `sync_timeout` while that ring forms. The first vote therefore delays the proof by at least `sync_timeout` from
+    /// now.
     pub(super) fn on_vote(&mut self, now: Time, local: &Local) {
         if let AbsentQuorum::BeforeVote(old_end) = self.absent_quorum {
             let end = now.after(with_drift(longest_sync_timeout(local)));
@@ -192,21 +211,24 @@ impl Proof {
         }
     }
 
-    /// Records a quorum notification. This normally means that the ring has formed, but a new daemon gets one even while it is forming.
+    /// Records a quorum notification.
+    ///
+    /// A notification normally means that the ring has formed. However, a daemon that has just started is notified even if the ring is still forming.
     pub(super) fn on_quorum(&mut self, local: &Local) {
         if self.own_quorum != OwnQuorum::Inherited || local.membership.quorate == Quorate::No {
             self.own_quorum = OwnQuorum::Current;
         }
     }
 
-    /// Records that the ring had already formed when this daemon started, or has since formed without its vote.
+    /// Records that the ring in which this daemon started has formed. The ring either formed before the daemon started, or formed later without
+    /// a vote from the daemon.
     pub(super) fn note_formed_at_start(&mut self) {
         if self.own_quorum == OwnQuorum::Inherited {
             self.own_quorum = OwnQuorum::Current;
         }
     }
 
-    /// Records that the node is quorate in a formed ring, having last cast the vote at `cast_at`.
+    /// Records that the node is quorate in a formed ring. `cast_at` is the time at which the node last cast the vote.
     pub(super) fn note_service(&mut self, cast_at: Time, local: &Local) {
         self.service = match self.service {
             Service::None if may_c_node_keep_vote(local) => {
@@ -217,7 +239,7 @@ impl Proof {
         };
     }
 
-    /// Starts a probe if a later proof would need one. Returns whether it was started.
+    /// Starts a probe of the ring if a later proof would depend on it. Returns whether a probe was started.
     pub(super) fn begin_probe(&mut self, local: &Local) -> bool {
         let begins = self.continuity == Continuity::Unknown
             && self.absent_quorum == AbsentQuorum::Lost
@@ -234,7 +256,9 @@ impl Proof {
         }
     }
 
-    /// Records a gap in the leases, during which another partition may get the vote. An established proof stays valid until the next ring.
+    /// Records a gap in this node's leases, during which another partition may get the vote.
+    ///
+    /// The gap prevents a new proof. A proof that already holds stays valid until the next ring.
     pub(super) fn note_gap(&mut self) {
         self.continuity = Continuity::Unknown;
         if self.absent_quorum != AbsentQuorum::Lost {
@@ -242,9 +266,11 @@ impl Proof {
         }
     }
 
-    /// Marks the old quorum of a forming ring as outdated, even if votequorum turns out to be too busy to accept the withdrawal.
+    /// Marks the quorum that this node has kept from the previous ring as outdated. Only applies while the node is alone in a forming ring.
     ///
-    /// A daemon that was stalled learns of the new ring late, so the quorum may be older than it appears.
+    /// The quorum normally becomes outdated after a timeout. However, a stalled daemon learns of the new ring late, and so starts that timeout
+    /// late. The guard therefore calls this method as soon as it tries to withdraw the vote, even if the attempt then fails because votequorum
+    /// is busy.
     pub(super) const fn outdate_own_quorum(&mut self) {
         if let OwnQuorum::Until(_) = self.own_quorum {
             self.own_quorum = OwnQuorum::Outdated;
@@ -257,7 +283,8 @@ impl Proof {
         }
     }
 
-    /// Handles the deadlines that have passed. `has_leases` returns whether a majority of the leases lasts beyond a given time.
+    /// Updates the state for any deadlines that have passed. `has_leases(t)` must return whether the node holds leases from a majority of the
+    /// servers beyond the time `t`.
     pub(super) fn expire(&mut self, now: Time, has_leases: impl Fn(Time) -> bool) {
         if matches!(self.own_quorum, OwnQuorum::Until(end) if end <= now) {
             self.own_quorum = OwnQuorum::Outdated;
@@ -272,7 +299,7 @@ impl Proof {
     }
 }
 
-/// Returns how long an absent node can keep its old quorum, measured from the start of this node's ring.
+/// Returns how long an absent node can remain quorate from the previous ring, measured from the start of this node's new ring.
 fn longest_old_quorum(local: &Local) -> Millis {
     let sync_timeout = longest_sync_timeout(local);
     with_drift(Millis(
@@ -293,7 +320,7 @@ const fn with_drift(length: Millis) -> Millis {
     Millis(length.0.saturating_add(length.0 / 50))
 }
 
-/// Whether a node may run the C program, with an algorithm that lets it keep its vote without a server.
+/// Whether the cluster may contain a C node that keeps its vote after losing the server. This depends on the algorithm and on `wait_for_all`.
 fn may_c_node_keep_vote(local: &Local) -> bool {
     let has_heard_all = local
         .agreed

@@ -11,7 +11,7 @@ pub struct Quorum {
     aliases: Vec<(usize, usize)>,
 }
 
-/// The arbiters of one set, as indexes of links. `None` if no link leads to the arbiter.
+/// One set of arbiters. Each entry is the index of the link to an arbiter, or `None` if no link leads to that arbiter.
 type Set = Vec<Option<usize>>;
 
 impl Quorum {
@@ -33,7 +33,9 @@ impl Quorum {
         matching > all / 2
     }
 
-    /// Returns the number of matching servers and the size of their set. Of several sets, it uses the one with the weakest majority.
+    /// Returns how many servers in a set satisfy `matches`, and the size of that set.
+    ///
+    /// If there are several sets, the result describes the set with the fewest matches relative to the majority that it needs.
     pub fn tally(&self, matches: impl Fn(usize) -> bool) -> (usize, usize) {
         self.sets
             .iter()
@@ -52,7 +54,7 @@ impl Quorum {
             .any(|set| servers.iter().all(|server| set.contains(&Some(*server))))
     }
 
-    /// Returns pairs of an alias link and the link that is actually connected to the same server.
+    /// Returns the known aliases as `(alias, connected)` pairs. Both links lead to the same server, but only the second has the connection.
     pub(super) fn aliases(&self) -> &[(usize, usize)] {
         &self.aliases
     }

@@ -27,7 +27,7 @@ pub(super) struct Handshake {
     certified: ServerIdentity,
     /// When the last request was sent.
     sent_at: Time,
-    /// Heartbeat of a vote that the node has kept from an earlier connection.
+    /// Heartbeat of the lease from an earlier connection, if the node still holds a vote under that lease.
     kept_heartbeat: Option<Millis>,
     pace: Pace,
 }
@@ -40,7 +40,7 @@ enum Step {
     StartTls {
         certificate_requested: bool,
     },
-    /// The first lease starts when INIT is sent, and uses the heartbeat announced in it.
+    /// INIT has been sent. The first lease starts at that moment, and uses the heartbeat announced in INIT.
     Init {
         ring: RingId,
         protection: Protection,
@@ -49,7 +49,7 @@ enum Step {
 }
 
 impl Handshake {
-    /// Sends PREINIT with the cluster name. As in C, it has the same sequence number as the previous message.
+    /// Sends PREINIT with the cluster name. As in the C program, PREINIT reuses the sequence number of the previous message.
     pub(super) fn start(seq: LastSeq, turn: &mut Turn<'_>) -> Self {
         let cluster = turn.local.config.cluster_name.clone();
         turn.send(Message::PreInit(PreInit::new(seq.0, cluster)));
@@ -67,7 +67,8 @@ impl Handshake {
         }
     }
 
-    /// Returns the deadline for the rest of the handshake after a reply. It is only later than the connect timeout on a slow link.
+    /// Returns a deadline for the rest of the handshake, based on the round-trip time of the reply that has just arrived. This deadline only
+    /// extends the connect timeout if the link is slow.
     pub(super) fn deadline_after_reply(&self, turn: &Turn<'_>) -> Time {
         let limit = self.pace.limit(&turn.local.config);
         let round_trip = u32::try_from(turn.now.since(self.sent_at)).unwrap_or(u32::MAX);
@@ -89,7 +90,7 @@ impl Handshake {
         matches!(self.step, Step::Init { .. })
     }
 
-    /// Handles a message. Returns the server once it has accepted this node.
+    /// Handles a message from the server. Once the server has accepted this node, returns the server's features and the result of the handshake.
     pub(super) fn on_message(
         &mut self,
         message: &Message,
@@ -178,7 +179,10 @@ impl Handshake {
         Ok(())
     }
 
-    /// Sends INIT inside TLS. `best` is the protection that the node has if the server requests its certificate.
+    /// Sends INIT once the TLS handshake is complete.
+    ///
+    /// If the server has requested a client certificate, the connection's protection level is `best`. Otherwise the connection is only
+    /// considered encrypted.
     pub(super) fn on_tls_up(&mut self, best: Protection, host: &str, turn: &mut Turn<'_>) {
         if let Step::StartTls {
             certificate_requested,
@@ -240,10 +244,10 @@ impl Handshake {
     }
 }
 
-/// Round trips after the first reply: two for TLS 1.2, one for INIT, and one to spare.
+/// Number of round trips allowed for the handshake after the first reply: two for TLS 1.2, one for INIT, and one to spare.
 const ROUND_TRIPS: u32 = 4;
 
-/// Checks the INIT reply, in the same order as the C program, and applies its limits.
+/// Validates the reply to INIT, and applies the server's message size limits. The checks run in the same order as in the C program.
 fn accept(
     reply: &InitReply,
     protection: Protection,

@@ -22,7 +22,8 @@ pub struct Local {
     pub(super) agreed: Option<Agreed>,
     /// Whether the node still waits for the others after `join`.
     pub(super) is_joining: bool,
-    /// Whether the node is telling its servers that it cannot reach a majority of them. This does not affect its polls.
+    /// Whether the node is reporting that it cannot reach a majority of its servers. This flag is only sent to the servers, and does not affect
+    /// polls.
     pub(super) lacks_servers: bool,
 }
 
@@ -33,9 +34,9 @@ pub struct Agreed {
     pub longest_heartbeat: Millis,
     /// Whether the nodes have agreed on a set of arbiters.
     pub on_servers: bool,
-    /// Whether all configured nodes take part in the agreement, which C nodes never do.
+    /// Whether all configured nodes take part in the agreement. This is never true if the cluster contains a C node.
     pub with_all_nodes: bool,
-    /// Whether every configured node has announced that `wait_for_all` is in effect on it.
+    /// Whether every configured node has announced that it is running with `wait_for_all`.
     pub all_wait_for_all: bool,
 }
 
@@ -99,7 +100,8 @@ impl Local {
             .count()
     }
 
-    /// Whether the algorithm and the current quorum state would let the node keep its vote without a lease, given a proof.
+    /// Whether the algorithm and the current quorum state allow the node to keep its vote without a lease. The guard also requires a proof that
+    /// no other partition can become quorate, which is not checked here.
     pub(super) fn may_keep_vote(&self) -> bool {
         self.algorithm_keeps_vote(self.membership.running.wait_for_all)
     }
@@ -109,11 +111,11 @@ impl Local {
         strategy.vote_when_disconnected(self.membership.quorate, wait_for_all) == Vote::NoChange
     }
 
-    /// Whether this node cannot regain quorum without all other nodes, even with the vote. This must be true both of the running votequorum
-    /// and of one that restarts with the current corosync.conf.
+    /// Whether this node can only regain quorum with all other nodes present, even if it has the device's vote. This must be true both now and
+    /// after a restart of corosync with the current corosync.conf.
     ///
-    /// `sync_timeout` is limited too, because a node with a dead daemon keeps its old quorum for that long, and must have lost it before
-    /// the server stops withholding the vote.
+    /// Also requires that `sync_timeout` is at most three times `timeout`. A node whose daemon is dead keeps its old quorum for `sync_timeout`,
+    /// and that quorum must end before the server stops withholding the vote.
     pub(super) fn waits_for_all(&self) -> bool {
         let running = self.membership.running;
         running.wait_for_all == WaitForAll::Yes
@@ -123,10 +125,11 @@ impl Local {
             && u64::from(running.expected_votes) >= self.votes.expected_at_start()
     }
 
-    /// Whether this node must not cast the vote, because the absent nodes could be quorate without it.
+    /// Whether this node must withhold the vote for one of these reasons:
     ///
-    /// No server can prevent such a quorum. The check allows for absent nodes that have restarted and expect fewer votes than this one. A
-    /// joining node withholds the vote too, because it does not know yet which arbiters the others use.
+    /// - The absent nodes could be quorate without the vote, which no server can prevent. The check allows for absent nodes that have restarted
+    ///   and now expect fewer votes than this node.
+    /// - This node is still joining, and does not know yet which arbiters the other nodes use.
     pub(super) fn withholds_vote(&self) -> bool {
         self.is_joining || self.are_absent_quorate()
     }
@@ -137,7 +140,7 @@ impl Local {
             && self.votes.are_absent_quorate(|node| members.contains(node))
     }
 
-    /// Returns how long an absent node may still cast the vote after the last answer of its arbiter.
+    /// Returns how long an absent node may keep casting the vote after the last reply from its arbiter.
     pub(super) fn longest_vote(&self) -> Millis {
         match self.agreed {
             Some(agreed) if agreed.with_all_nodes => {
@@ -149,12 +152,12 @@ impl Local {
         }
     }
 
-    /// Whether withdrawing the vote would make the node lose quorum. Only then is it worth waiting for a server in a new ring.
+    /// Whether withdrawing the vote would make the node lose quorum. If not, a new ring gains nothing by waiting for a server's decision.
     pub(super) fn is_quorum_at_stake(&self) -> bool {
         self.membership.quorate == Quorate::Yes && self.needs_device()
     }
 
-    /// Whether the members are quorate without the vote, even after votequorum has raised the expected votes for their ring.
+    /// Whether the ring's members are quorate without the device's vote, and will remain so if votequorum raises the expected votes for this ring.
     pub(super) fn is_surely_quorate(&self) -> bool {
         let votes = self.votes.votes_of(self.membership.nodes.ids());
         !self.needs_device() && self.votes.is_quorate_without_device(votes)
@@ -165,16 +168,18 @@ impl Local {
         self.membership.needs_device(&self.votes)
     }
 
-    /// Whether applications on this node believe in a quorum that may depend on the vote.
+    /// Whether this node still reports quorum to its applications, and may need the device's vote for that quorum.
     ///
-    /// They only learn of its loss from a quorum notification, which votequorum cannot send while the token is lost or a ring is forming.
+    /// Applications only learn of a lost quorum from a quorum notification. votequorum cannot send a notification while the token is lost or a
+    /// ring is forming.
     pub(super) fn claims_quorum_by_vote(&self) -> bool {
         self.membership.quorate == Quorate::Yes && (self.membership.forming || self.needs_device())
     }
 
     /// Whether all configured nodes are in the ring, and have enough votes without the device.
     ///
-    /// An incomplete ring waits for the servers even if it does not need the vote, so that the absent nodes lose their old quorum first.
+    /// Such a ring need not wait for the servers' decision. A ring with absent nodes waits even if it does not need the vote, which gives the
+    /// absent nodes time to lose their old quorum.
     pub(super) fn needs_no_decision(&self) -> bool {
         !self.needs_device() && self.absent_nodes() == 0
     }

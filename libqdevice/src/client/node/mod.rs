@@ -17,10 +17,11 @@ use crate::base::Time;
 use crate::vote::{StrategyFault, VoteFacts};
 use routing::{End, Parts};
 
-/// One cluster node with the links to its servers.
+/// State machine of one cluster node, including the links to its servers.
 ///
-/// Call [`handle`](Self::handle), [`handle_link`](Self::handle_link) and [`handle_timeout`](Self::handle_timeout), and perform
-/// the actions in order. Each action comes with the index of its server, which is 0 for actions of the whole node.
+/// Pass events to [`handle`](Self::handle), [`handle_link`](Self::handle_link) and [`handle_timeout`](Self::handle_timeout), and perform the
+/// resulting actions in order. Each action is paired with the index of its server. The index is 0 if the action does not concern a particular
+/// server.
 ///
 /// The first [`Corosync::Membership`](super::Corosync::Membership) makes the node connect. After [`Action::Exit`](super::Action::Exit)
 /// all events are ignored.
@@ -28,7 +29,7 @@ use routing::{End, Parts};
 pub struct Node {
     shared: Shared,
     parts: Parts,
-    /// State inherited from the previous process, which is needed when the first membership arrives.
+    /// State inherited from the previous daemon. The node needs this state when the first membership arrives.
     start: StartFacts,
     refuses_old_vote: bool,
 }
@@ -40,24 +41,25 @@ pub struct StartFacts {
     pub expected_votes: u32,
     /// Votes of the configured nodes.
     pub facts: VoteFacts,
-    /// Id of the server that last arbitrated the cluster, from [`Action::RememberServer`](super::Action::RememberServer). `None` if
-    /// there is none, [`OTHER_SERVER`](super::OTHER_SERVER) if that server is no longer configured.
+    /// Id of the server that last arbitrated the cluster, as saved by [`Action::RememberServer`](super::Action::RememberServer).
+    ///
+    /// This is `None` if no id was saved, and [`OTHER_SERVER`](super::OTHER_SERVER) if the saved server is no longer configured.
     pub last_server: Option<u64>,
-    /// Whether votequorum still counts a vote of the last process, which may have been killed.
+    /// Whether a vote cast by the previous daemon is still in effect in votequorum, for example because that daemon was killed.
     pub has_old_vote: bool,
     /// Vote that the last daemon has left in votequorum, from [`Action::LeaveVote`](super::Action::LeaveVote).
     pub left_vote: Option<LeftVote>,
 }
 
 impl Node {
-    /// Creates a node without a membership, with a link to each server of the configuration.
+    /// Creates a node with a link to each configured server. The node has no membership yet.
     ///
-    /// `last_server` returns [`StartFacts::last_server`] for a host. `seed` is random: it determines the delays, and identifies
-    /// the process.
+    /// `last_server` looks up [`StartFacts::last_server`] for a host name. `seed` must be a random number, and is used to randomise delays and
+    /// to identify this process.
     ///
     /// # Errors
     ///
-    /// The algorithm does not support this cluster. The daemon has to log the error and exit.
+    /// Fails if the algorithm does not support the cluster's configuration. The daemon must then log the error and exit.
     pub fn new(
         config: ClientConfig,
         start: StartFacts,
@@ -86,8 +88,10 @@ impl Node {
         })
     }
 
-    /// Enables the agreement on arbiters. `stored` comes from the last [`Action::StoreAgreement`](super::Action::StoreAgreement), and
-    /// `number` is the current time in any unit.
+    /// Enables the agreement on arbiters.
+    ///
+    /// `stored` is the state saved by the last [`Action::StoreAgreement`](super::Action::StoreAgreement). `number` is the initial announcement
+    /// number, for which the caller passes the current time in any unit.
     #[must_use]
     pub fn agreeing(mut self, stored: StoredAgreement, number: u64) -> Self {
         let mut agreeing = Agreeing::new(self.shared.local.config.node, number, stored);
@@ -102,10 +106,11 @@ impl Node {
         self
     }
 
-    /// Keeps the node from voting until all nodes use the same arbiters. Call this if [`JOINING_FILE`](crate::client::JOINING_FILE) exists,
-    /// and only after [`agreeing`](Self::agreeing), without which the wait never ends.
+    /// Keeps the node from voting until all nodes use the same arbiters.
     ///
-    /// Without a stored agreement, the node inherits no vote, because the previous process may have used different arbiters.
+    /// Call this if [`JOINING_FILE`](crate::client::JOINING_FILE) exists. Call [`agreeing`](Self::agreeing) first, or the node will wait forever.
+    ///
+    /// If no agreement is stored, the node does not inherit the previous daemon's vote, because that daemon may have used different arbiters.
     #[must_use]
     pub fn joining(mut self) -> Self {
         self.shared.local.is_joining = true;
@@ -116,18 +121,19 @@ impl Node {
         self
     }
 
-    /// Whether votequorum still holds a vote from the previous process that this node must not inherit. If so, the daemon must register the
-    /// device again before the first event, which clears the vote without a poll.
+    /// Whether the previous daemon has left a vote in votequorum that must be cleared.
+    ///
+    /// If so, the caller must register the device again before passing the first event to the node. Registering again clears the vote without a poll.
     pub const fn refuses_old_vote(&self) -> bool {
         self.refuses_old_vote
     }
 
-    /// Returns the current configuration, including changes by reloads. Its `host` is the first server.
+    /// Returns the current configuration, including changes made by reloads. The `host` field contains only the first server.
     pub const fn config(&self) -> &ClientConfig {
         &self.shared.local.config
     }
 
-    /// Returns the names of the servers, by index. The agreement can add servers to those of the configuration.
+    /// Returns the host names of all servers, in index order. This includes servers that are in the agreement but not in corosync.conf.
     pub fn hosts(&self) -> impl Iterator<Item = &str> {
         self.parts.servers.iter().map(ServerLink::host)
     }
@@ -201,7 +207,7 @@ impl Node {
         });
     }
 
-    /// Processes one event: expires leases, calls `route`, updates the arbiters and decides on the poll.
+    /// Processes one event. This expires leases, calls `route` to handle the event, updates the arbiters, and decides how to poll votequorum.
     fn call(
         &mut self,
         now: Time,
@@ -261,7 +267,7 @@ impl Node {
             .avoid_c_servers(&mut self.parts.servers, turn);
     }
 
-    /// Notifies the servers when the node loses or regains contact with a majority of them.
+    /// Notifies the connected servers when the node loses or regains contact with a majority of all servers.
     fn update_reach(&mut self, now: Time, output: &mut Output) {
         if !self.shared.local.config.has_several_servers {
             return;

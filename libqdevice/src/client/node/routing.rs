@@ -1,4 +1,4 @@
-//! The node's components other than the guard. Its methods route events between them.
+//! The node's components other than the guard, and the routing of events between them.
 
 use crate::base::{Diagnostic, Vote, VoteReason};
 use crate::client::arbiters::{Agreeing, Joining, ReturnPlan, Servers, TakeOver};
@@ -35,7 +35,7 @@ pub(super) struct Parts {
 pub(super) enum End {
     /// The node closes all connections.
     Disconnect(Reason),
-    /// The next daemon takes over the vote, so this one must not poll again.
+    /// The vote has been left in votequorum for the next daemon, so this process must not poll again.
     VoteLeft,
 }
 
@@ -182,8 +182,10 @@ impl Parts {
         Ok(())
     }
 
-    /// Sends echo requests on all links at once. A poll needs recent replies from a majority of the servers, and with a short timeout,
-    /// staggered replies might never be recent enough at the same time.
+    /// Sends echo requests on all links at once.
+    ///
+    /// To cast the vote, the node needs recent replies from a majority of the servers. With staggered requests and a short timeout, one reply
+    /// could already be too old by the time the next arrives.
     fn send_echoes(&mut self, turn: &mut Turn<'_>) {
         self.servers.each(turn, ServerLink::send_echo);
     }
@@ -209,7 +211,8 @@ impl Parts {
         }
     }
 
-    /// Leaves the vote for the next daemon if enough leases outlast it. Otherwise the node shuts down.
+    /// Prepares for a restart by leaving the vote in votequorum for the next daemon. If too few leases will last until that vote times out, the
+    /// node shuts down normally instead.
     pub(super) fn restart(&mut self, turn: &mut Turn<'_>) -> End {
         let quorum = self.quorum(turn.guard);
         let Some(left) = turn
@@ -249,7 +252,7 @@ impl Parts {
         }
     }
 
-    /// Expires and logs the grants that are no longer valid, asks the guard for the poll, and records the result.
+    /// Ends and logs the grants that are no longer valid. Then lets the guard decide how to poll votequorum, and records the decision.
     pub(super) fn vote(&mut self, turn: &mut Turn<'_>) {
         self.servers.each(turn, ServerLink::expire);
         let quorum = self.quorum(turn.guard);

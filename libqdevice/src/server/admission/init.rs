@@ -8,13 +8,13 @@ use crate::server::{PeerId, Refusal, ServerConfig};
 use crate::wire::{Init, InitReply, MsgType, OptType, algorithm_number, algorithm_of};
 use std::sync::Arc;
 
-/// Validates INIT in the same order as the C program. Returns the cluster's name and the details of the client that wants to join it.
+/// Validates an INIT request, and returns the cluster name and the client's details. The checks run in the same order as in the C program.
 ///
 /// A valid heartbeat takes effect even if the client is then rejected.
 ///
 /// # Errors
 ///
-/// Returns the last invalid value or, if all values are valid, the first missing option.
+/// Fails if an option is invalid or missing. The error describes the last invalid option, or the first missing option if none is invalid.
 pub(in crate::server) fn check_init<'a>(
     id: PeerId,
     request: &'a Init,
@@ -80,7 +80,7 @@ fn wire_size(bytes: impl TryInto<u32>) -> u32 {
     bytes.try_into().unwrap_or(u32::MAX)
 }
 
-/// Returns the reply to an INIT. It has the capabilities of the server, even if the client is rejected.
+/// Builds the reply to INIT. The reply lists the server's capabilities even if the client is rejected.
 pub(in crate::server) fn init_reply(
     request: &Init,
     result: Result<(), Refusal>,

@@ -22,7 +22,8 @@ pub(super) struct Admission {
 }
 
 impl Admission {
-    /// Returns whether the server can accept another connection when `connected` are already open. Logs a message if it is full.
+    /// Returns whether the server can accept another connection. `connected` is the number of open connections. Logs a message if the limit is
+    /// reached.
     pub(super) fn check_connection(
         &self,
         address: &str,
@@ -62,7 +63,7 @@ impl Admission {
             .is_some_and(|certificate| self.revoked.contains(certificate))
     }
 
-    /// Warns about an admitted client without a verified certificate, once per cluster and only if the server supports TLS.
+    /// Logs a warning if an admitted client has no verified certificate. The warning is logged once per cluster, and only if the server supports TLS.
     pub(super) fn warn_if_unprotected(
         &mut self,
         cluster: &ClusterName,
@@ -109,9 +110,9 @@ pub(super) fn on_preinit(
     Ok(())
 }
 
-/// Handles STARTTLS. The reply is the TLS handshake itself.
+/// Handles STARTTLS by starting the TLS handshake. No separate reply is sent.
 ///
-/// Allowed only before the admission, which checks the certificate.
+/// STARTTLS is only allowed before the client is admitted, because the certificate is checked during admission.
 pub(super) fn on_start_tls(
     id: PeerId,
     connection: &mut Connection,
@@ -131,9 +132,9 @@ pub(super) fn on_start_tls(
     Ok(())
 }
 
-/// Maximum length of a cluster name in bytes. The server keeps the names of all connections.
+/// Maximum length of a cluster name, in bytes. This limits memory use, because the server stores a cluster name for every connection.
 const MAX_NAME: usize = 255;
 
-/// Maximum number of clusters whose unprotected clients are logged. Anyone can invent cluster
-/// names, so the number must be limited.
+/// Maximum number of clusters for which the server warns about unprotected clients. The server remembers each of these clusters, and anyone can
+/// invent cluster names, so a limit is needed.
 const LOGGED_MAX: usize = 1000;

@@ -76,7 +76,7 @@ impl Connection {
         self.stage == Stage::New
     }
 
-    /// Returns the cluster that the client has named. `None` before PREINIT and after the admission.
+    /// Returns the cluster name from the client's PREINIT message. Returns `None` before PREINIT, and once the client has been admitted.
     pub(in crate::server) const fn requested_cluster(&self) -> Option<&ClusterName> {
         match &self.stage {
             Stage::Named(name) => Some(name),
@@ -122,11 +122,11 @@ impl Connection {
         }
     }
 
-    /// Checks TLS and certificate of the client.
+    /// Checks the client's TLS state and certificate.
     ///
     /// # Errors
     ///
-    /// TLS is required and not active, or the certificate is missing or wrong.
+    /// Fails if TLS is required but not active, or if the certificate is missing or does not match the cluster.
     pub(in crate::server) fn check_tls(
         &self,
         config: &ServerConfig,
@@ -152,7 +152,8 @@ impl Connection {
         self.contact
     }
 
-    /// Whether an echo request is overdue. This is only meaningful for a node with a lease, because C nodes send them less often.
+    /// Whether the client's next echo request is overdue. This is only meaningful for nodes with leases, because C nodes send echo requests
+    /// less often.
     pub(in crate::server) fn has_missed_echo(&self, now: Time) -> bool {
         now > self.silent_after()
     }

@@ -25,9 +25,7 @@ impl DeadPeerDetection {
         }
     }
 
-    /// Returns the timeout of a client with this heartbeat.
-    ///
-    /// `None` if it exceeds [`MAX_TIMEOUT`].
+    /// Returns the timeout for a client with this heartbeat, or `None` if the timeout would exceed [`MAX_TIMEOUT`].
     pub(super) fn timeout(&self, heartbeat: Millis) -> Option<Millis> {
         let Some(coefficient) = self.coefficient else {
             return Some(heartbeat);
@@ -36,9 +34,9 @@ impl DeadPeerDetection {
         (timeout <= MAX_TIMEOUT).then_some(timeout)
     }
 
-    /// Returns the time at which a silent client is disconnected, together with its timeout. `None` if it never times out.
+    /// Returns when the client will be disconnected if it stays silent, and the length of its timeout. Returns `None` if the client never times out.
     ///
-    /// A node with a lease times out even if dead peer detection is off, because it abandons the connection when its lease expires.
+    /// A client with a lease times out even if dead peer detection is off, because the client itself abandons the connection when its lease expires.
     pub(super) fn end_of(&self, connection: &Connection) -> Option<(Time, Millis)> {
         let contact = connection.contact();
         let timeout = match self.coefficient {
@@ -51,7 +49,7 @@ impl DeadPeerDetection {
 
     /// Schedules the next timeout check for a client.
     ///
-    /// Incoming messages do not move this deadline. Instead, the check reschedules itself if the client has sent something since.
+    /// Incoming messages do not move the scheduled check. Instead, a check that finds a recent message schedules another check.
     pub(super) fn watch(&mut self, peer: PeerId, connection: &Connection) {
         if let Some((end, _)) = self.end_of(connection) {
             self.deadlines.set(peer, end);

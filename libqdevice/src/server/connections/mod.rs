@@ -71,7 +71,7 @@ impl Connections {
     ///
     /// # Errors
     ///
-    /// The heartbeat is outside the configured limits, or too long for dead peer detection.
+    /// Fails if the heartbeat is outside the configured limits, or too long for dead peer detection.
     pub(super) fn timeout_for(
         &self,
         heartbeat: Millis,
@@ -84,11 +84,11 @@ impl Connections {
         }
     }
 
-    /// Sets the heartbeat that a client has just announced. Returns the one before, or `None` if the connection has ended.
+    /// Sets the heartbeat that a client has just announced. Returns the previous heartbeat, or `None` if the connection has ended.
     ///
     /// # Errors
     ///
-    /// See [`timeout_for`](Self::timeout_for). Nothing changes then.
+    /// Fails without changing anything if [`timeout_for`](Self::timeout_for) rejects the heartbeat.
     pub(super) fn set_heartbeat(
         &mut self,
         id: PeerId,

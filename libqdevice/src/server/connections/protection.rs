@@ -16,15 +16,15 @@ pub(super) enum Tls {
     Up(Option<ClientCertificate>),
 }
 
-/// Checks TLS and certificate of a client. Almost every message needs this check first.
+/// Checks a client's TLS state and certificate. Almost every message must pass this check before it is processed.
 ///
-/// If a certificate is required, one of its names must be the client's cluster name, in upper or lower case.
+/// If a certificate is required, one of its names must match the client's cluster name, ignoring case.
 ///
 /// [C: qnetd-client-msg-received.c, `..._check_tls`]
 ///
 /// # Errors
 ///
-/// TLS is required and not active, or the certificate is missing or wrong.
+/// Fails if TLS is required but not active, or if the certificate is missing or does not match the cluster.
 pub(super) fn check_tls(
     config: &ServerConfig,
     tls: &Tls,
@@ -46,13 +46,13 @@ pub(super) fn check_tls(
     }
 }
 
-/// Rejects a client that uses the certificate of another connected cluster whose name differs only in case.
+/// Prevents a client from using another cluster's certificate when the two cluster names differ only in case.
 ///
-/// The check only applies before admission, so that a new cluster cannot disconnect a working one.
+/// Clients are only checked before admission, so that a newly connected cluster cannot cause a working cluster to be disconnected.
 ///
 /// # Errors
 ///
-/// The certificate exactly matches the name of another connected cluster, but not the name of the client's cluster.
+/// Fails if the certificate exactly matches the name of another connected cluster, but not the name of the client's cluster.
 pub(super) fn check_spelling(
     config: &ServerConfig,
     tls: &Tls,

@@ -15,7 +15,7 @@ pub struct Access<'a> {
 }
 
 impl<'a> Access<'a> {
-    /// Proposes the ring that should get the vote next, replacing any earlier proposal. `None` proposes no ring.
+    /// Proposes the ring that should get the vote next, replacing any earlier proposal. Pass `None` if no ring should get the vote.
     ///
     /// Only nodes that have reported exactly this ring can get an ACK.
     pub fn propose(&mut self, winner: Option<Grant>) {
@@ -39,7 +39,7 @@ impl<'a> Access<'a> {
         self.guard.winner = Some(winner);
     }
 
-    /// Pushes an ACK to the nodes of the proposed ring. Does nothing while another ring may have the vote.
+    /// Pushes an ACK to the nodes of the proposed ring. Does nothing if another ring might still have the vote.
     pub fn ack(&mut self) {
         let Some(winner) = self.guard.winner.clone() else {
             return;
@@ -59,7 +59,7 @@ impl<'a> Access<'a> {
         }
     }
 
-    /// Pushes a NACK to a connected node. The node's grant lasts until it confirms.
+    /// Pushes a NACK to a connected node. The node keeps its grant until it confirms the NACK.
     pub fn nack(&mut self, node: NodeId) {
         if let Some(member) = self.view.member(node) {
             self.push(node, Vote::Nack, member.ring, Awaits::Confirmation);
@@ -108,7 +108,8 @@ impl<'a> Access<'a> {
 }
 
 impl Guard {
-    /// Returns the handle through which the policy acts on the reports in `view`. Votes to be sent are appended to `ballots`.
+    /// Returns the handle through which the policy requests votes. `view` contains the nodes' reports, and votes to be sent are appended to
+    /// `ballots`.
     pub const fn access<'a>(
         &'a mut self,
         now: Time,
@@ -123,9 +124,10 @@ impl Guard {
         }
     }
 
-    /// Checks the vote that the policy wants to send in reply to request `seq` from a node in `ring`.
+    /// Builds the reply to request `seq` from the node `to`. `wanted` is the vote that the policy would like to send.
     ///
-    /// A reply may repeat an existing grant but never create one, so any other ACK is replaced with [`Vote::WaitForReply`].
+    /// A reply must never create a grant. An ACK is therefore replaced with [`Vote::WaitForReply`] unless it repeats the node's existing grant
+    /// for `ring`.
     pub fn reply(&self, to: NodeId, seq: u32, ring: RingId, wanted: Vote) -> Ballot {
         let may_ack = self.has_vote_in(to, ring) && !self.awaits_confirmation_of(to);
         let vote = if wanted != Vote::Ack || may_ack || self.mode == Mode::TestAlgorithm {

@@ -6,17 +6,20 @@ use crate::base::{Millis, NodeId, Quorate, RingId, Time};
 use crate::vote::{Member, View};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The grants of one cluster. The mutating methods record what the nodes have done, so only the server may call them, never the policy.
+/// The grants of one cluster.
+///
+/// The mutating methods record events from the nodes. Only the server may call them, because the policy must not be able to invent such events.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Guard {
     pub(super) mode: Mode,
-    /// Nodes that may cast the vote, connected or not. Boxed, because a `BTreeMap` allocates room for eleven values.
+    /// Nodes that may cast the vote, whether or not they are connected. The values are boxed to save memory, because a `BTreeMap` allocates
+    /// space for eleven values at a time.
     holders: BTreeMap<NodeId, Box<Holder>>,
     /// Connected nodes.
     pub(super) links: BTreeMap<NodeId, Box<Link>>,
     /// The ring that the policy proposed most recently.
     pub(super) winner: Option<Grant>,
-    /// Present while nodes may hold grants from an earlier server process that are missing from `holders`.
+    /// State of the recovery after a restart. This is `Some` as long as `holders` may be missing grants from an earlier server process.
     recovery: Option<Box<Recovery>>,
     last_server: LastServer,
 }
@@ -25,9 +28,9 @@ pub struct Guard {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Mode {
     Safe,
-    /// `vote_handover=c`: a grant ends with its connection, although the node may still cast the vote.
+    /// Behaviour of the C server (`vote_handover=c`). A grant ends as soon as the node disconnects, although the node may still be casting the vote.
     CHandover,
-    /// The algorithm `test`: any node may get an ACK as a reply, and nothing is stored.
+    /// The cluster uses the `test` algorithm. Any node may get an ACK in a reply, and no grants are stored.
     TestAlgorithm,
 }
 
@@ -44,7 +47,7 @@ pub(super) enum Awaits {
     Nothing,
     /// The node has reported the [proposed ring](Guard::winner), and has not been sent its ACK yet.
     Ack,
-    /// The last vote for the node was a NACK. Its confirmation ends the node's grant.
+    /// The last vote sent to the node was a NACK. The node's grant ends when the node confirms that NACK.
     Confirmation,
 }
 
@@ -52,9 +55,10 @@ pub(super) enum Awaits {
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
 struct Recovery {
     until: Time,
-    /// Nodes that cannot hold an old grant any more, because they have since received an ACK, confirmed a NACK or said goodbye.
+    /// Nodes that cannot hold a grant from the earlier server process any more. Each has received an ACK, confirmed a NACK or said goodbye
+    /// since the restart.
     known: BTreeSet<NodeId>,
-    /// The ring for which a node has reported keeping a vote from the earlier process.
+    /// The ring that still has the vote from the earlier server process, according to a report from one of its nodes.
     kept: Option<Grant>,
 }
 
@@ -88,7 +92,7 @@ impl Guard {
         }
     }
 
-    /// Records a new connection. A grant from an earlier connection or server process keeps its expiry.
+    /// Records a new connection. If the node holds a grant from an earlier connection or server process, the grant's expiry does not change.
     pub fn on_connect(&mut self, node: NodeId, kind: ClientKind, heartbeat: Millis) {
         let mut expiry = VoteExpiry::new(kind, heartbeat);
         let known = self
@@ -108,12 +112,12 @@ impl Guard {
         self.links.insert(node, Box::new(link));
     }
 
-    /// Returns the data that determines when a connected node's grant expires, so that the caller can update it.
+    /// Returns a mutable reference to the [`VoteExpiry`] of a node, or `None` if the node is not connected.
     pub fn expiry_mut(&mut self, node: NodeId) -> Option<&mut VoteExpiry> {
         Some(&mut self.links.get_mut(&node)?.expiry)
     }
 
-    /// Records a confirmation, and ends the node's grant if it matches the last NACK. Returns whether it matched.
+    /// Records that a node has confirmed the vote numbered `seq`. If that vote is the node's latest NACK, ends the node's grant and returns `true`.
     pub fn on_confirmation(&mut self, node: NodeId, seq: u32) -> bool {
         match self.links.get_mut(&node) {
             Some(link) if link.awaits == Awaits::Confirmation && link.seq == seq => {
@@ -125,9 +129,9 @@ impl Guard {
         }
     }
 
-    /// Records a disconnect, and sets an expiry time on the grant that the node was renewing over this connection.
+    /// Records that a node has disconnected. If the node was renewing a grant over the connection, the grant now gets an expiry time.
     ///
-    /// `quorate` is the state that the node last reported. Returns whether the node had such a grant and may still be casting the vote.
+    /// `quorate` is the quorum state that the node last reported. Returns `true` if the node was renewing a grant and may still be casting the vote.
     pub fn on_disconnect(
         &mut self,
         now: Time,
@@ -152,10 +156,10 @@ impl Guard {
         }
     }
 
-    /// Handles a reconnected node's report that it has kept the vote in the ring of `member`. Returns whether the guard accepts this.
+    /// Handles a report that a node has kept its vote while it was disconnected. Returns whether the kept vote is accepted.
     ///
-    /// The node must hold an unexpired grant for that ring, and no other ring may have the vote. The grant is then renewed over the new
-    /// connection, and any pending proposal is cancelled.
+    /// The vote is accepted if the node holds an unexpired grant for `member.ring`, and no other ring can have the vote. The grant is then
+    /// renewed over the new connection, and any pending proposal is cancelled.
     pub fn on_kept_vote(&mut self, now: Time, node: NodeId, member: &Member) -> bool {
         if !member.membership.contains(node) {
             return false;
@@ -190,7 +194,8 @@ impl Guard {
 
     /// Records that a node received its last vote from another server.
     ///
-    /// Returns whether this starts the [wait for all nodes](Self::awaits_nodes), which only a cluster's first report can do.
+    /// If this is the cluster's first report about its previous server, the guard starts to [wait for all nodes](Self::awaits_nodes). Returns
+    /// whether that wait was started.
     pub(super) fn on_other_server(&mut self) -> bool {
         let begins = self.last_server == LastServer::Unknown && self.mode != Mode::TestAlgorithm;
         if begins {
@@ -233,9 +238,10 @@ impl Guard {
         self.holders.retain(|_, holder| !holder.has_expired(now));
     }
 
-    /// Applies the shorter expiry, [`moved`](super::Until::moved), to disconnected nodes if another holder has left their ring.
+    /// Shortens the grants of disconnected nodes whose ring is known to have ended. These grants then expire at [`moved`](super::Until::moved).
     ///
-    /// The other holder has stayed connected and so cannot have rebooted. Its newer ring proves that the old one has ended for all members.
+    /// A ring has ended for all its members if a connected node holds a grant for that ring, but has since reported a newer ring. The report is
+    /// reliable because the node has stayed connected, and so cannot have rebooted.
     pub(super) fn note_ended_rings(&mut self, view: View<'_>) {
         for (node, member) in view.members() {
             let ended = match self.renewed_grant(node) {
@@ -254,7 +260,8 @@ impl Guard {
 
 /// Recovery after a restart, when nodes may hold grants from an earlier server process.
 impl Guard {
-    /// Creates the guard for a cluster without connections, assuming that any node may hold an unknown grant in addition to `holders`.
+    /// Creates the guard for a cluster that has no connections. `holders` lists the known grants. The guard assumes that any node may also hold
+    /// an unknown grant from an earlier server process.
     pub(super) fn recovering(holders: impl Iterator<Item = (NodeId, Holder)>) -> Self {
         Self {
             holders: holders.map(|(id, holder)| (id, holder.into())).collect(),
@@ -290,7 +297,9 @@ impl Guard {
         guard
     }
 
-    /// Extends the recovery period to `end`. Does nothing if a connected node already holds a grant, because it is then too late to wait.
+    /// Extends the recovery period to `end`.
+    ///
+    /// Does nothing if a connected node already holds a grant, because it is then too late to withhold the vote.
     pub(super) fn prolong_recovery(&mut self, end: Time) {
         let is_renewed = self.holders().any(|(_, holder)| holder.until.is_none());
         if is_renewed || self.mode == Mode::TestAlgorithm {
@@ -305,13 +314,15 @@ impl Guard {
         }
     }
 
-    /// Adds a placeholder grant for each configured node that may hold an unknown grant in conflict with `winner`, and removes all
-    /// other placeholders.
+    /// Updates the placeholders that represent unknown grants from the earlier server process. A configured node has a placeholder only if it
+    /// may hold a grant that conflicts with `winner`.
     ///
-    /// No placeholders are needed if `winner` is the ring that has kept its vote. The earlier process obeyed the invariant too, so it can
-    /// only have moved the vote to a ring formed by a member that left the kept ring. In that case, the kept ring has lost its token and
-    /// renewing its grants is harmless. Any other winner must wait: no report can rule out such a newer ring, because the member's daemon
-    /// may not have been notified of it yet.
+    /// No placeholders are needed if `winner` has kept its vote across the restart. The earlier process obeyed the same invariant, so it can
+    /// only have moved the vote if a member left `winner` to form a newer ring. In that case `winner` has lost its token, and renewing its
+    /// grants is harmless.
+    ///
+    /// Any other ring must wait, because such a newer ring may exist and have the vote. The nodes' reports cannot rule this out, since corosync
+    /// may not have notified the member's daemon of the newer ring yet.
     pub(super) fn assume_unknown_grants(&mut self, view: View<'_>, winner: Option<&Grant>) {
         let Some(recovery) = &self.recovery else {
             return;
@@ -326,7 +337,7 @@ impl Guard {
         recovery.assume(&possible_holders, &Grant::default(), &mut self.holders);
     }
 
-    /// Concludes from the first report of a kept vote that the earlier server process had granted the vote to the ring `kept`.
+    /// Records that the earlier server process had granted the vote to the ring `kept`, as reported by `node`. Only the first such report is used.
     fn learn_kept_ring(&mut self, node: NodeId, kept: &Grant) {
         match &mut self.recovery {
             Some(recovery) if recovery.kept.is_none() && !recovery.known.contains(&node) => {
@@ -340,7 +351,9 @@ impl Guard {
 }
 
 impl Recovery {
-    /// Assumes `grant` for each of `nodes` that may hold it from the earlier process. Existing entries are kept, as they may last longer.
+    /// Adds `grant` to `holders` for each of `nodes` that may still hold a grant from the earlier server process.
+    ///
+    /// Existing entries in `holders` are not replaced, because they may expire later than the new entry would.
     fn assume(
         &self,
         nodes: &BTreeSet<NodeId>,
@@ -360,7 +373,7 @@ impl Recovery {
 
 /// Queries.
 impl Guard {
-    /// Returns the nodes that may cast the vote, ordered by id. It may include expired grants until the next proposal.
+    /// Returns the nodes that may cast the vote, ordered by id. The result may include expired grants, which are removed at the next proposal.
     pub fn holders(&self) -> impl Iterator<Item = (NodeId, &Holder)> {
         self.holders.iter().map(|(&id, holder)| (id, &**holder))
     }
@@ -386,12 +399,13 @@ impl Guard {
         self.winner.as_ref()
     }
 
-    /// Returns the holders whose grants will not be replaced by an ACK for the proposed ring.
+    /// Returns all grant holders except those that are waiting for an ACK in the proposed ring. That ACK will replace their old grants.
     pub(super) fn rivals(&self) -> impl Iterator<Item = (NodeId, &Holder)> {
         self.holders().filter(|(node, _)| !self.awaits_ack(*node))
     }
 
-    /// Returns the disconnected node whose grant delays the proposed ring longest, if any.
+    /// Returns the grant that keeps the proposed ring from getting the vote. Only disconnected nodes are considered. If several grants are
+    /// blocking, returns the last to expire.
     pub fn blocking_grant(&self, now: Time) -> Option<BlockingGrant> {
         let winner = self.winner.as_ref()?;
         self.rivals()
@@ -422,7 +436,9 @@ impl Guard {
         self.links.get(&node).is_some_and(|link| link.seq != 0)
     }
 
-    /// Whether the guard is rejecting all proposals because an absent node may still get the vote from the cluster's previous server.
+    /// Whether the guard is withholding the vote until all configured nodes have reported to this server.
+    ///
+    /// The guard does so when a cluster switches servers, because an absent node may still get the vote from the previous server.
     pub fn awaits_nodes(&self) -> bool {
         self.last_server == LastServer::Other
     }

@@ -3,28 +3,34 @@
 use super::grant::Until;
 use crate::base::{Change, Millis, Quorate, Time, vote_times};
 
-/// Information from a connected client that determines when its grant will expire after a disconnect.
+/// Information about a connected client, used to calculate when its grant expires if it disconnects.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct VoteExpiry {
     kind: ClientKind,
     /// Heartbeat interval from the client's INIT message: 0.8 times `quorum.device.timeout`.
     first_heartbeat: Millis,
-    /// Whether the client keeps its vote without a server, as long as its partition is quorate.
+    /// Whether the client keeps its vote after losing the server, for as long as its partition stays quorate.
     keeps_vote: bool,
     farewell: Option<Farewell>,
-    /// Earliest allowed expiry. It covers a vote cast under an earlier, longer lease, which votequorum may still be counting.
+    /// Lower bound for the grant's expiry. The client may have cast a vote under an earlier, longer lease, and that vote may be in effect until
+    /// this time.
     earlier: Option<Time>,
-    /// Time that the client's corosync needs to start a new ring. `None` for C nodes and older releases, which do not announce their exit.
+    /// Time that the client's corosync needs to start a new ring.
+    ///
+    /// This is `None` for C nodes and older releases. These clients do not announce their exit either, so the field also tells the server
+    /// whether to expect an exit notice.
     ring_time: Option<Millis>,
-    /// Whether the client's ring has other members and can therefore lose its token. A single node only lacks the token during a merge,
-    /// which docs/design/split-brain.md lists under `late-notification`.
+    /// Whether the client's ring has other members, in which case the ring can lose its token.
+    ///
+    /// A node that is alone always has the token, except while it merges with another ring. See `late-notification` in
+    /// docs/design/split-brain.md for that exception.
     shares_token: bool,
 }
 
-/// A client's notice that it is about to disconnect. If it sends both, `Goodbye` overrides `Ending`.
+/// A client's notice that it is about to disconnect. If a client sends both kinds of notice, `Goodbye` overrides `Ending`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum Farewell {
-    /// The process is exiting without withdrawing its vote, so votequorum keeps the vote until it times out.
+    /// The client is exiting without withdrawing its vote, so the vote stays in effect until it times out in votequorum.
     Ending,
     /// The client has withdrawn its vote, and ignores further ACKs.
     Goodbye,
@@ -82,12 +88,12 @@ impl VoteExpiry {
         self.kind == ClientKind::Leased
     }
 
-    /// Records whether the client keeps its vote without a server. It says so with every report of its quorum.
+    /// Records whether the client will keep its vote if it loses the server. The client includes this flag in every quorum report.
     pub const fn set_keeps_vote(&mut self, keeps_vote: bool) {
         self.keeps_vote = keeps_vote;
     }
 
-    /// Records the size of the client's ring, and how long its corosync needs to start a new one.
+    /// Records the size of the client's ring, and how long the client's corosync needs to start a new ring.
     pub fn on_ring(&mut self, size: usize, ring_time: Option<Millis>) {
         self.shares_token = size > 1;
         self.ring_time = ring_time.or(self.ring_time);
@@ -97,7 +103,8 @@ impl VoteExpiry {
         self.ring_time
     }
 
-    /// Returns how long the client may stay quorate after its vote has ended, if its corosync has lost the token.
+    /// Returns how long the client may stay quorate after its vote has ended. The delay arises if its ring has lost the token, because
+    /// votequorum then only recalculates quorum in the next ring.
     fn without_token(self) -> Millis {
         match self.ring_time {
             Some(ring_time) if self.shares_token => vote_times::without_token(ring_time),
@@ -114,12 +121,12 @@ impl VoteExpiry {
         self.keep_until(now.after(vote_times::silent(heartbeat.old)));
     }
 
-    /// Records that the client may cast a vote until `end`, whatever it announces later.
+    /// Records that the client may be casting the vote until `end`. Later heartbeat changes do not shorten this time.
     pub(super) fn keep_until(&mut self, end: Time) {
         self.earlier = self.earlier.max(Some(end));
     }
 
-    /// Returns when the grant expires if the client disconnects at `now`. `quorate` is the state that it last reported.
+    /// Returns when the grant expires if the client disconnects at `now`. `quorate` is the quorum state that the client last reported.
     ///
     /// Returns `None` if the grant ends immediately.
     pub(super) fn after_disconnect(
@@ -148,7 +155,8 @@ impl VoteExpiry {
         })
     }
 
-    /// Returns when a connected client's grant expires if the server stops at `now`, allowing for a last reply that is still in transit.
+    /// Returns when a connected client's grant expires if the server stops at `now`. The result allows for a reply that is still in transit and
+    /// will renew the client's lease.
     ///
     /// Returns `None` if the client has withdrawn its vote.
     pub(super) fn after_stop(self, now: Time, contact: Contact) -> Option<Until> {

@@ -21,18 +21,18 @@ impl Grant {
         }
     }
 
-    /// Whether this is a placeholder for a grant that an earlier server process may have given for an unknown ring.
+    /// Whether this grant is a placeholder with an unknown ring. Placeholders represent grants that an earlier server process may have given.
     pub fn is_unknown(&self) -> bool {
         self.nodes.is_empty()
     }
 }
 
-/// Expiry times of a disconnected node's grant. Which of them applies depends on the ring that is waiting for the vote.
+/// The two expiry times of a disconnected node's grant. The guard chooses between them based on which ring is to get the vote next.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Until {
-    /// Expiry if the waiting ring contains a former member of the grant's ring.
+    /// Expiry that applies if a member of the grant's ring has moved to the ring that is waiting for the vote.
     ///
-    /// Because that member has left, the disconnected node has to form a new ring too, in which its grant is not valid.
+    /// A ring ends when any member leaves. The disconnected node must therefore form a new ring too, and its grant is not valid there.
     pub moved: Time,
     /// Expiry if the grant's ring may still be intact. It is never earlier than `moved`.
     pub apart: Time,
@@ -57,9 +57,9 @@ pub struct Holder {
 }
 
 impl Holder {
-    /// Returns the time until which the grant of the disconnected `node` blocks the ring `winner`.
+    /// Returns the time until which this grant keeps the ring `winner` from getting the vote. `node` is the disconnected holder of the grant.
     ///
-    /// `None` if the node is a member of `winner`, or if the grant has no expiry.
+    /// Returns `None` if `node` is a member of `winner`, or if the grant has no expiry time.
     pub(super) fn blocks_until(&self, node: NodeId, winner: &Grant) -> Option<Time> {
         let until = self.until?;
         // Ring numbers only grow: a node in a newer ring has left all older ones for good.

@@ -6,7 +6,8 @@ use super::grant::{Grant, Holder, Until};
 use crate::base::{Algorithm, ClusterName, Handover, Millis, NodeId, Time, vote_times};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Store of idle [`Guard`]s. The server takes a cluster's guard out when its first node connects, and returns it when the last one leaves.
+/// Storage for the [`Guard`]s of clusters that have no connected nodes. The server takes a guard out when the cluster's first node connects,
+/// and puts it back when the last node disconnects.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct GuardStore {
     handover: Handover,
@@ -15,9 +16,9 @@ pub struct GuardStore {
     closed: BTreeMap<ClusterName, Closed>,
     /// Index of `closed`, ordered by [`Closed::end`].
     by_end: BTreeSet<(Time, ClusterName)>,
-    /// Latest time at which a node may have received an ACK that this server has no record of. `None` if its records are complete.
+    /// Latest time at which a node may have received an ACK that is missing from this server's records. `None` if the records are complete.
     unknown_votes: Option<Time>,
-    /// Clusters for which an administrator has confirmed that the previous server is off, with the time of that command.
+    /// Time of the takeover command for each cluster. With this command, an administrator confirms that the cluster's previous server is off.
     taken_over: BTreeMap<ClusterName, Time>,
 }
 
@@ -25,7 +26,7 @@ pub struct GuardStore {
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 struct Closed {
     guard: Guard,
-    /// The partition that the policy chose last. The guard stores it for the policy, but does not use it.
+    /// The partition that the policy chose last. This is only stored on behalf of the policy, and does not affect the guard.
     active: BTreeSet<NodeId>,
     /// Expiry of the last grant.
     end: Time,
@@ -34,7 +35,7 @@ struct Closed {
 /// Maximum number of disconnected clusters to remember. A limit is needed because any client can make up cluster names.
 pub(super) const MAX_CLOSED: usize = 10_000;
 
-/// Maximum age of saved state, in milliseconds. Another server may have given votes during a longer stop.
+/// Maximum age of saved state, in milliseconds. Older state is ignored, because another server may have granted votes while this server was stopped.
 const MAX_AGE: u64 = 60_000;
 
 /// Cluster settings, as reported by the first node that connects.
@@ -53,7 +54,8 @@ pub struct Saved {
     pub at: Time,
     /// Identity of the server. `None` in files from older releases, which did not record it.
     pub identity: Option<u64>,
-    /// Age in milliseconds, at the time of the stop, of the last ACK that may be unrecorded. `None` if the records are complete.
+    /// Set if nodes may have received ACKs that are missing from this state. The value is the time from the last such ACK to the server's stop,
+    /// in milliseconds.
     pub unknown_votes_age: Option<u64>,
     pub clusters: Vec<SavedCluster>,
 }
@@ -66,7 +68,8 @@ pub struct SavedCluster {
     pub grants: Vec<SavedGrant>,
 }
 
-/// A grant with the time remaining until each [expiry](Until). The remaining time does not decrease while the server is stopped.
+/// A saved grant, with the time remaining until each of its two [expiry times](Until). The remaining time does not decrease while the server is
+/// stopped.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct SavedGrant {
     pub node: NodeId,
@@ -88,7 +91,7 @@ impl GuardStore {
         }
     }
 
-    /// Returns a cluster's guard when its first node connects, together with the partition that the policy chose last.
+    /// Takes a cluster's guard out of the store when the first node connects. Also returns the partition that the policy chose last.
     pub fn open(
         &mut self,
         now: Time,
@@ -122,8 +125,8 @@ impl GuardStore {
 
     /// Returns an upper bound for the expiry of any current grant in a cluster that uses `algorithm`.
     ///
-    /// Only the grants of C clients with 2nodelms never expire. Without the bound, anyone could pose as such a client and leave behind a
-    /// grant that blocks a real cluster of the same name.
+    /// The grant of a C client that uses 2nodelms never expires. An attacker could pose as such a client under a real cluster's name, and leave
+    /// behind a grant that blocks the cluster forever. The bound prevents this, unless the real cluster uses 2nodelms too.
     fn latest_expiry(&self, now: Time, algorithm: Algorithm) -> Time {
         if algorithm == Algorithm::TwoNodeLms {
             return Time::from_millis(u64::MAX);
@@ -134,7 +137,7 @@ impl GuardStore {
         with_lease.max(now.after(vote_times::silent_c(self.longest_heartbeat)))
     }
 
-    /// Keeps the guard of a cluster whose last node has disconnected, until its grants have expired.
+    /// Stores a cluster's guard after the last node has disconnected. The guard is kept until all its grants have expired.
     ///
     /// The caller must not close a guard while its cluster has a connection.
     pub fn close(&mut self, now: Time, name: ClusterName, guard: Guard, active: BTreeSet<NodeId>) {
@@ -161,7 +164,9 @@ impl GuardStore {
         Some(closed)
     }
 
-    /// Returns the state to save at a clean stop. `open` has the clusters with connections: see [`SavedCluster::of`].
+    /// Returns the state to save at a clean stop.
+    ///
+    /// The store only contains disconnected clusters, so the caller must pass the connected clusters in `open`. See [`SavedCluster::of`].
     pub fn save(
         &self,
         now: Time,
@@ -216,7 +221,9 @@ impl GuardStore {
         }
     }
 
-    /// Extends a cluster's recovery period to cover its longest heartbeat, which may exceed that of the first node to connect.
+    /// Extends a cluster's recovery period to allow for `heartbeat`, the longest heartbeat of any of its nodes.
+    ///
+    /// The period was initially calculated from the first node that connected, which may have a shorter heartbeat.
     pub fn on_longest_heartbeat(&self, now: Time, guard: &mut Guard, heartbeat: Millis) {
         let longest_vote = vote_times::running_c(heartbeat.min(self.longest_heartbeat));
         match self.unknown_votes.map(|at| at.after(longest_vote)) {
@@ -230,7 +237,7 @@ impl GuardStore {
         self.taken_over.insert(name, now);
     }
 
-    /// Records that a node received its last vote from this server, which completes any takeover.
+    /// Records that a node received its last vote from this server. Any pending takeover of the cluster from another server is then complete.
     pub fn on_same_server(&mut self, name: &ClusterName, guard: &mut Guard) {
         self.taken_over.remove(name);
         guard.on_same_server();
@@ -247,7 +254,7 @@ impl GuardStore {
 }
 
 impl SavedCluster {
-    /// Returns a cluster's grants as they would be if all its nodes disconnected at `now`, or `None` if all of them have expired.
+    /// Returns a cluster's grants as they would be if all its nodes disconnected at `now`. Returns `None` if all grants have expired.
     pub fn of(
         now: Time,
         name: &ClusterName,

@@ -9,7 +9,7 @@ use std::ptr;
 
 /// Connection to cmap, corosync's configuration map.
 ///
-/// Every call except [`Self::fd`] can block for half a minute, until the cluster has synchronized.
+/// While corosync is synchronising a new ring, every method except [`Self::fd`] can block for up to half a minute.
 pub struct Cmap {
     functions: CmapFunctions,
     handle: u64,
@@ -31,7 +31,7 @@ impl Cmap {
         unsafe { borrowed_fd(|fd| (self.functions.fd_get)(self.handle, fd)) }
     }
 
-    /// Returns the changed keys and their new values from all pending notifications, in order. Does not wait for more.
+    /// Reads all pending notifications without waiting for new ones. Returns the changed keys and their new values, in order.
     pub fn dispatch(&mut self) -> Result<Vec<(String, CmapValue)>, CsError> {
         CHANGES.take();
         // SAFETY: the handle is live. cmap_dispatch calls the callback on this thread and returns after the

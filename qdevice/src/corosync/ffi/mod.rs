@@ -33,8 +33,8 @@ pub struct LoadFault {
     cause: String,
 }
 
-/// Declares the functions used from one library, and a function that loads them. Functions with `?` exist only in
-/// newer releases.
+/// Declares a struct of function pointers for one C library, with a `load` function that fills it. Functions marked with `?` are optional,
+/// because only newer releases of the library have them.
 macro_rules! library {
     ($(#[$doc:meta])* struct $name:ident from $file:literal in $package:literal {
         $($field:ident = $symbol:literal ($($arg:ty),*);)+
@@ -85,11 +85,11 @@ pub enum ConnectFault {
     Refused(#[from] CsError),
 }
 
-/// Borrows the descriptor written by `get`.
+/// Calls `get` to obtain a file descriptor, and borrows that descriptor.
 ///
 /// # Safety
 ///
-/// `get` fails or writes a descriptor that stays open for `'a`.
+/// If `get` succeeds, it must have written a descriptor that stays open for `'a`.
 unsafe fn borrowed_fd<'a>(
     get: impl FnOnce(*mut c_int) -> c_int,
 ) -> Result<BorrowedFd<'a>, CsError> {
@@ -111,11 +111,11 @@ fn dispatched<T>(code: c_int, collected: Vec<T>) -> Result<Vec<T>, CsError> {
     }
 }
 
-/// Returns a C array as a slice. A null pointer is an empty slice.
+/// Converts a C array to a slice. Returns an empty slice if `first` is null.
 ///
 /// # Safety
 ///
-/// Unless it is null, `first` points to `count` entries that live for `'a`.
+/// `first` must either be null or point to `count` entries that are valid for `'a`.
 unsafe fn entries<'a, T>(first: *const T, count: usize) -> &'a [T] {
     if first.is_null() || count == 0 {
         return &[];

@@ -21,7 +21,7 @@ impl NamelessDevice {
     ///
     /// # Errors
     ///
-    /// votequorum rejects the request or cannot be reached.
+    /// Fails if votequorum rejects the request or cannot be reached.
     pub fn send(self) -> Result<(), CsError> {
         let functions = Functions::load().map_err(|_missing| CsError::LIBRARY)?;
         // SAFETY: the name is a string that libqb copies.

@@ -84,8 +84,7 @@ impl Votequorum {
         CsError::check(unsafe { (self.functions.update)(self.handle, old.as_ptr(), new.as_ptr()) })
     }
 
-    /// Casts (1) or withholds (0) the device's vote for a membership. votequorum also uses this
-    /// call as a heartbeat of the device.
+    /// Casts (`cast` = 1) or withholds (`cast` = 0) the device's vote in `ring`. The call also tells votequorum that the device is alive.
     pub fn poll(&mut self, name: &CStr, cast: u32, ring: RingId) -> Result<(), CsError> {
         let ring = RawRing {
             node: ring.node.0,
@@ -95,16 +94,16 @@ impl Votequorum {
         CsError::check(unsafe { (self.functions.poll)(self.handle, name.as_ptr(), cast, ring) })
     }
 
-    /// Enables (1) or disables (0) "master wins": a partition with the device's vote is quorate without a
+    /// Enables (`allow` = 1) or disables (`allow` = 0) "master wins". If enabled, a partition with the device's vote is quorate even without a
     /// majority.
     pub fn master_wins(&mut self, name: &CStr, allow: u32) -> Result<(), CsError> {
         // SAFETY: the handle is live; the name is a string that is copied.
         CsError::check(unsafe { (self.functions.master_wins)(self.handle, name.as_ptr(), allow) })
     }
 
-    /// Attaches a line to the device, which `corosync-quorumtool` shows on all nodes. An empty line removes it.
+    /// Sets the device's status text, which `corosync-quorumtool` shows on all nodes. An empty string removes the text.
     ///
-    /// Does nothing if the library is older than this function.
+    /// Does nothing if the installed libvotequorum is too old to support a status text.
     pub fn set_text(&mut self, text: &str) -> Result<(), CsError> {
         let Some(set) = self.functions.set_extra_info else {
             return Ok(());
@@ -139,7 +138,7 @@ impl fmt::Debug for Votequorum {
 /// State of one node. [C: `struct votequorum_info`]
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Info {
-    /// Id of the node. Never 0, even if the local node was requested as 0.
+    /// Id of the node. This is always the real id, even if the caller passed 0 to select the local node.
     pub node: NodeId,
     /// State of the node, or `None` if its number is unknown.
     pub state: Option<NodeState>,
@@ -152,8 +151,8 @@ pub struct Info {
     pub total_votes: u32,
     /// Votes needed for quorum.
     pub quorum: u32,
-    /// Flags of votequorum.h: 2 quorate, 4 wait for all, 64 device registered, 128 device alive, 256 device
-    /// casts its vote, 512 master wins.
+    /// Bit flags from votequorum.h: quorate (2), wait for all (4), device registered (64), device alive (128), device casts its vote (256) and
+    /// master wins (512).
     pub flags: u32,
     pub qdevice_votes: u32,
     /// Name of the device; empty if none is registered.
@@ -285,7 +284,7 @@ unsafe extern "C" fn on_nodes(_: u64, _: u64, ring: RawRing, count: u32, nodes: 
     });
 }
 
-/// Returns the text as `corosync-quorumtool` can print it: with a final NUL, and not too long for votequorum.
+/// Encodes a status text for `corosync-quorumtool`, by truncating it to votequorum's size limit and appending a NUL.
 fn extra_info(text: &str) -> Vec<u8> {
     if text.is_empty() {
         return Vec::new();

@@ -48,7 +48,7 @@ impl CmapClient {
         Ok(())
     }
 
-    /// Starts to report changes of the configuration, and of the wait for all nodes. [C: qdevice-cmap.c]
+    /// Starts reporting changes to the configuration and to the `wait_for_all` status. [C: qdevice-cmap.c]
     pub(super) fn follow(&mut self) -> Result<(), FollowFault> {
         // If a ring has begun to form since the snapshot, a request on the old connection would make corosync spin.
         if let Ok(fresh) = Cmap::connect() {
@@ -66,7 +66,9 @@ impl CmapClient {
         Ok(())
     }
 
-    /// Reports any change made before [`Self::follow`] was called. Errors are ignored, because the next dispatch detects a lost connection.
+    /// Reports the current configuration if it differs from `known`. This catches changes made before [`Self::follow`] was called.
+    ///
+    /// Errors are ignored, because the next dispatch detects a lost connection.
     pub(super) fn report_change_since(&mut self, known: &CmapSnapshot) {
         // The consistency check consumes pending notifications, so compare the whole snapshot.
         if let Ok(Some(snapshot)) = self.consistent_snapshot() {
@@ -91,7 +93,7 @@ impl CmapClient {
         Ok(snapshot)
     }
 
-    /// Sets the key that ends the wait for all nodes. votequorum resets it at once. [votequorum(5)]
+    /// Cancels `wait_for_all` by setting the key `quorum.cancel_wait_for_all`. votequorum resets the key immediately. [votequorum(5)]
     pub(super) fn cancel_wait_for_all(&mut self) {
         const KEY: &CStr = c"quorum.cancel_wait_for_all";
         if let Err(error) = self.connected().and_then(|cmap| cmap.set_u8(KEY, 1)) {
@@ -108,9 +110,10 @@ impl CmapClient {
         Ok(())
     }
 
-    /// Reads the pending notifications, and reports a change of the wait for all nodes. Returns whether another key has changed.
+    /// Reads the pending notifications, and reports any change of the `wait_for_all` status. Returns whether any other key has changed.
     ///
-    /// The wait often changes during a synchronisation, in which a request for its value would make corosync spin.
+    /// The status is taken from the notification rather than requested from cmap. It often changes while a ring is synchronising, and a request
+    /// at that time would send corosync into a busy loop.
     fn has_config_changed(&mut self) -> Result<bool, CsError> {
         let changes = self.connected()?.dispatch()?;
         if let Some((_, status)) = changes.iter().rfind(|(key, _)| key == WAIT_STATUS) {
@@ -144,8 +147,8 @@ impl CmapClient {
 
     /// Whether corosync is reloading its configuration.
     ///
-    /// A failed reload leaves `config.totemconfig_reload_in_progress` set. So
-    /// `config.reload_in_progress` is checked too, unlike in the C program.
+    /// The C program only checks `config.totemconfig_reload_in_progress`, but that key stays set after a failed reload. This method therefore
+    /// checks `config.reload_in_progress` too.
     fn reload_in_progress(&mut self) -> Result<bool, CsError> {
         let cmap = self.connected()?;
         let parsing = cmap.get(TOTEM_RELOAD)?;
@@ -185,7 +188,7 @@ const FOLLOWED: [(&str, Track, &str); 8] = [
     (WAIT_STATUS, Track::Key, "wait_for_all_status"),
 ];
 
-/// Maximum number of attempts to read all keys without a change in between.
+/// Maximum number of attempts to read a consistent snapshot. An attempt fails if the configuration changes while it is being read.
 const ATTEMPTS: u32 = 16;
 
 #[cfg(test)]

@@ -21,9 +21,12 @@ use tokio::time::timeout;
 #[derive(Debug)]
 pub(super) struct CmapThread {
     thread: ConnectionThread<CmapClient>,
-    /// Set when the thread is replaced, so that it does not report a late reply.
+    /// Set when the thread is replaced, so that the old thread reports nothing if corosync eventually answers it.
     is_replaced: Arc<AtomicBool>,
-    /// Event channel for a replacement thread. `None` once changes are being tracked, because a replacement would not track them.
+    /// Event sender to pass to a replacement thread.
+    ///
+    /// This is set to `None` once the thread tracks configuration changes. The thread must not be replaced after that, because its replacement
+    /// would not track the changes.
     events: Option<UnboundedSender<Event>>,
     /// The configuration that the daemon has read last.
     known: Option<CmapSnapshot>,
@@ -51,7 +54,7 @@ impl CmapThread {
         Ok(snapshot)
     }
 
-    /// Returns the configured nodes of the last snapshot, except those whose id depends on a name lookup.
+    /// Returns the ids of the configured nodes in the last snapshot. A node is omitted if its id can only be found by resolving its host name.
     pub(super) fn nodes(&self) -> BTreeSet<NodeId> {
         let addresses = self.known.iter().flat_map(node_addresses);
         addresses.map(|(node, _)| node).collect()
@@ -77,7 +80,8 @@ impl CmapThread {
         drop(self.thread.submit(CmapClient::cancel_wait_for_all));
     }
 
-    /// Runs a job. The last attempt has no time limit, because corosync may only be slow.
+    /// Runs `job` on the cmap thread. If corosync does not reply in time, the job is retried on a new thread with a new connection. The last
+    /// attempt has no time limit, in case corosync is merely slow.
     async fn ask<R: Send + 'static>(
         &mut self,
         job: fn(&mut CmapClient) -> R,
@@ -108,5 +112,6 @@ impl CmapThread {
 /// Time after which a connection is considered blocked. corosync usually answers within milliseconds.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Maximum number of replacement threads. A few are enough, because only another membership change can block a new connection.
+/// Maximum number of times that a blocked cmap thread is replaced. A few attempts are enough, because a new thread only blocks if the
+/// membership changes again.
 const REPLACEMENTS: u32 = 3;

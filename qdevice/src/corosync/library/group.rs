@@ -8,7 +8,7 @@ use std::os::fd::BorrowedFd;
 use std::time::Duration;
 use tokio::sync::mpsc::UnboundedSender;
 
-/// Connection owned by the thread of the process group. The vote does not depend on it.
+/// Connection to corosync's process group service, owned by a dedicated thread. The vote does not depend on this connection.
 #[derive(Debug)]
 pub(super) struct GroupClient {
     connection: Option<Cpg>,
@@ -55,9 +55,10 @@ impl GroupClient {
             .ok();
     }
 
-    /// Waits until corosync is not synchronising a ring, which is the case when it lets a process join a group.
+    /// Waits until corosync has finished synchronising the ring. This is detected by joining a process group, which corosync refuses during
+    /// synchronisation.
     ///
-    /// Returns the connections for the caller to close later, because the next ring could begin while they are being closed.
+    /// Returns the connections that were used, for the caller to close later. Closing them here would take time in which the next ring could begin.
     pub(super) fn await_synchronisation(&mut self) -> Result<[Cpg; 2], ConnectFault> {
         let connection = self.connect_to(START_GROUP)?;
         // corosync also accepts a join while the nodes negotiate a ring, whose synchronisation may begin at any moment.
@@ -84,7 +85,7 @@ impl GroupClient {
         })
     }
 
-    /// Sends a text to all members. The node repeats it if it gets lost.
+    /// Sends an announcement to all group members. Failures are only logged, because the node repeats lost announcements.
     pub(super) fn send(&mut self, text: &[u8]) {
         let Some(mut connection) = self.connection.take() else {
             return;
@@ -95,7 +96,7 @@ impl GroupClient {
         self.connection = Some(connection);
     }
 
-    /// Retries a call for as long as corosync is busy, as it is during a membership change. Gives up when the daemon shuts down.
+    /// Retries `call` for as long as corosync is busy, for example during a membership change. Gives up when the daemon shuts down.
     #[expect(clippy::disallowed_methods, reason = "this thread has no other work")]
     fn until_accepted<T>(
         &self,
@@ -114,7 +115,8 @@ impl GroupClient {
 
 /// Name of the group, as `corosync-cpgtool` shows it.
 const GROUP: &str = "corosync-qdevice";
-/// Group that a starting daemon joins briefly. It cannot use [`GROUP`], whose members are expected to take part in the agreement.
+/// Process group that a starting daemon joins briefly to find out whether the ring has formed. [`GROUP`] cannot be used for this, because its
+/// members are expected to take part in the agreement on arbiters.
 const START_GROUP: &str = "corosync-qdevice-start";
 const PAUSE: Duration = Duration::from_millis(200);
 const NOTIFICATION_WAIT: Timespec = Timespec {

@@ -1,7 +1,7 @@
 //! The corosync running on this machine.
 //!
-//! The connections to votequorum, to cmap and to the process group have a thread each. cmap does not reply during a
-//! membership change, which in turn waits for our vote. So the vote must not wait for cmap.
+//! The connections to votequorum, cmap and the process group each have their own thread. cmap does not reply during a membership change, and
+//! the membership change waits for our vote. The vote must therefore never wait for cmap.
 
 mod cmap;
 mod cmap_thread;
@@ -37,12 +37,14 @@ pub struct Library {
     retries: u32,
     /// Result of the last [`Corosync::cast_again`], until it is read.
     repeated_cast: Option<JobResult<Result<(), CsError>>>,
-    /// Last line passed to [`Corosync::set_text`]. Initially `None` rather than empty, because the previous daemon may have left one.
+    /// Last status text passed to [`Corosync::set_text`].
+    ///
+    /// This starts as `None`, so that even an empty first text is sent to corosync and replaces any text left by the previous daemon.
     text: Option<String>,
 }
 
 impl Library {
-    /// Connects to cmap. [`Corosync::register`] connects to votequorum.
+    /// Connects to cmap. The connection to votequorum is opened later, by [`Corosync::register`].
     ///
     /// Retries once a second, up to `retries` times, while corosync is busy. Fails at once if
     /// corosync is not running.
@@ -72,8 +74,9 @@ impl Library {
         }
     }
 
-    /// Registers the device, avoiding the start of a ring's synchronisation. A registration at that point can crash corosync on a peer that
-    /// has never seen this node, as docs/design/upstream-defects.md explains.
+    /// Registers the device, waiting first if a ring may have just started to synchronise.
+    ///
+    /// Registering at the start of a synchronisation can crash corosync on a peer that has never seen this node. See docs/design/upstream-defects.md.
     async fn register_between_rings(&self, name: CString) -> Result<(), CsError> {
         let register = |client: &mut VotequorumClient| client.register(name);
         let nodes = self.cmap.nodes();
@@ -224,15 +227,17 @@ impl Corosync for Library {
     }
 }
 
-/// Longest time by which a registration is delayed. A synchronisation that takes longer is past the point where corosync can crash, and is
-/// waiting for another node's device, whose arbiter may in turn be waiting for this daemon.
+/// Maximum time to wait for a ring to finish synchronising before the device is registered.
+///
+/// After this time, the synchronisation is past the phase in which a registration can crash corosync. Waiting longer could cause a deadlock:
+/// the ring is waiting for another node's device, and that device's arbiter may be waiting for this daemon.
 const SYNCHRONISATION_WAIT: Duration = Duration::from_secs(2);
 
-/// How long a poll is retried while corosync is busy. After that, the node has to check its leases again.
+/// How long a poll is retried while corosync is busy. After this time the poll fails, so that the node checks its leases before trying again.
 const CAST_RETRY_TIME: Millis = Millis(50);
 const CAST_PAUSE: Duration = Duration::from_millis(10);
 
-/// Calls a function again while corosync is busy: once a second, up to `retries` times.
+/// Runs `call`, and retries it once a second while corosync is busy, up to `retries` times.
 async fn retry<T, E>(
     retries: u32,
     mut call: impl AsyncFnMut() -> Result<T, E>,

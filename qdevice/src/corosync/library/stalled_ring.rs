@@ -26,7 +26,7 @@ pub(super) struct RingProgress {
 enum Device {
     #[default]
     Registered,
-    /// A poll at this time was rejected or withdrew the vote, and no ring has completed since.
+    /// A poll was rejected or withdrew the vote, and no ring has completed since. The value is the time of that poll.
     DelayedSince(Time),
     /// corosync has started a second single-node ring without completing the first.
     Stalled,
@@ -75,7 +75,7 @@ impl RingProgress {
         false
     }
 
-    /// Returns whether to log a warning, which is done only once until the next ring completes.
+    /// Returns whether to warn about stalled rings. After returning `true` once, this returns `false` until a ring completes.
     pub(super) const fn take_warning(&mut self) -> bool {
         !std::mem::replace(&mut self.has_warned, true)
     }
@@ -93,7 +93,8 @@ impl RingProgress {
         self.device == Device::Unregistered
     }
 
-    /// Decides how to perform a poll. The device is only registered again in a completed ring, because doing so earlier can crash a peer.
+    /// Decides how to perform a poll. If the device is unregistered, it is only registered again once the ring is complete. Registering earlier
+    /// can crash corosync on a peer.
     pub(super) fn step_for(&self, poll: Poll) -> Step {
         let is_quorate = self.quorate == Quorate::Yes;
         if !self.is_unregistered() {
@@ -109,11 +110,13 @@ impl RingProgress {
     }
 }
 
-/// Whether it is harmless to unregister, because the node is alone and would be inquorate even if votequorum accepted this poll.
+/// Whether the device can be unregistered without harm. That is the case if the node is alone, and would be inquorate even if votequorum
+/// accepted `poll`.
 ///
-/// It is never harmless with `wait_for_all`, because a ring that the node rejoins would complete without the vote and keep waiting.
+/// Always returns `false` with `wait_for_all`. If the node rejoined the cluster without its device, the new ring would complete without the
+/// device's vote, and `wait_for_all` would keep blocking quorum.
 ///
-/// `info` is current, because votequorum updates it at the start of every ring, even one that it never announces.
+/// `info` is up to date even if votequorum has not announced the current ring, because votequorum updates its state at the start of every ring.
 pub(super) fn may_unregister(info: &Info, poll: Poll) -> bool {
     let with_device = info.node_votes.saturating_add(info.qdevice_votes);
     let own_votes = |is_cast| {
@@ -128,7 +131,7 @@ pub(super) fn may_unregister(info: &Info, poll: Poll) -> bool {
         && info.flags & Info::WAIT_FOR_ALL == 0
 }
 
-/// Time after which the ring of a single node counts as stalled. It normally completes within milliseconds of the poll.
+/// Time after which an incomplete single-node ring is considered stalled. Such a ring normally completes within milliseconds of the poll.
 const STALL_TIMEOUT: Millis = Millis(2_000);
 
 #[cfg(test)]

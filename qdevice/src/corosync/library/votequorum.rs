@@ -26,10 +26,10 @@ pub(super) struct VotequorumClient {
     progress: RingProgress,
     /// Line about the vote, attached to the device.
     text: String,
-    /// Events for the daemon.
+    /// Channel for sending events to the daemon.
     ///
-    /// The channel is unbounded, because no membership may get lost. It stays short, because the
-    /// daemon is faster than corosync.
+    /// The channel is unbounded, because a membership event must never be dropped. The queue stays short in practice, because the daemon
+    /// handles events faster than corosync produces them.
     events: UnboundedSender<Event>,
 }
 
@@ -94,10 +94,13 @@ impl VotequorumClient {
         Ok(())
     }
 
-    /// Whether registration is urgent, because a synchronisation may be waiting for a device and a delay could make this node lose quorum.
+    /// Whether to register the device immediately, instead of waiting for the ring to finish synchronising. The synchronisation may itself be
+    /// waiting for a device, so a delay could make this node lose quorum.
     ///
-    /// Repeating an existing registration is always safe, as it sends no message. A new one is only urgent if this node
-    /// has seen all others.
+    /// Returns `true` in two cases:
+    ///
+    /// - The device is already registered. Registering again is always safe, because it sends no message to other nodes.
+    /// - This node has seen all other nodes, and a ring member has a device that is alive.
     pub(super) fn must_register_at_once(
         &mut self,
         nodes: &BTreeSet<NodeId>,
@@ -185,7 +188,10 @@ impl VotequorumClient {
             .collect()
     }
 
-    /// Reads the devices of these nodes. Also restores a lost registration, because a joining node does not [poll](Self::poll).
+    /// Reads the state of the quorum device on each of `nodes`.
+    ///
+    /// Also registers this node's device again if votequorum has lost the registration. A [poll](Self::poll) normally does that, but a joining
+    /// node does not poll.
     pub(super) fn devices(&mut self, nodes: &[NodeId]) -> Result<Devices, CsError> {
         if !self.progress.is_unregistered() && !self.is_registered()? {
             self.register(self.name.clone())?;
@@ -204,7 +210,7 @@ impl VotequorumClient {
         Ok(devices)
     }
 
-    /// Casts or withdraws the vote. While the rings [stall](super::stalled_ring), unregisters the device instead.
+    /// Casts or withdraws the vote. If corosync [cannot complete its rings](super::stalled_ring), the device may be unregistered instead.
     pub(super) fn poll(&mut self, poll: Poll) -> Result<(), CsError> {
         match self.progress.step_for(poll) {
             Step::Poll => {
@@ -227,7 +233,7 @@ impl VotequorumClient {
         }
     }
 
-    /// Handles a poll whose `result` shows that the rings have stalled. Returns its final result.
+    /// Handles stalled rings by unregistering the device, provided that doing so is harmless. Returns the poll result to report to the node.
     fn on_stall(&mut self, poll: Poll, result: Result<(), CsError>) -> Result<(), CsError> {
         let unregisters = may_unregister(&self.connected()?.info(NodeId(0))?, poll);
         // After an accepted poll, a ring of several nodes may only be waiting for a dead daemon.
@@ -250,7 +256,8 @@ impl VotequorumClient {
         self.poll(poll)
     }
 
-    /// An old message of votequorum can cancel "master wins", so that flag is set before each vote.
+    /// Sends a poll to votequorum. If "master wins" is enabled, the flag is set again before each poll, because a delayed votequorum message
+    /// can clear it.
     fn send_poll(&mut self, poll: Poll) -> Result<(), CsError> {
         let master_wins = self.master_wins;
         self.call_as_device(|connection, name| {
@@ -267,8 +274,10 @@ impl VotequorumClient {
 
     /// Makes corosync send a harmless message, so that a new ring completes immediately after our poll.
     ///
-    /// votequorum only notices the poll when the token moves, and an idle ring holds the token until there is something to send. After a
-    /// one-way network fault, each ring would end before then. docs/design/upstream-defects.md explains why this call was chosen.
+    /// votequorum only notices the poll when the token moves, and an idle ring does not pass the token on until there is a message to send.
+    /// After a one-way network fault, each ring would otherwise be abandoned before its token moved.
+    ///
+    /// The message renames the device to its current name. docs/design/upstream-defects.md explains this choice.
     fn wake_token(&mut self) {
         let name = self.name.clone();
         if let Err(error) = self.connected().and_then(|it| it.rename(&name, &name)) {
@@ -276,11 +285,10 @@ impl VotequorumClient {
         }
     }
 
-    /// Makes a call that needs the registration of the device. Registers it again if votequorum has lost that.
+    /// Runs `call`, which requires a registered device. If votequorum has lost the registration, registers the device again and retries the call.
     ///
-    /// This happens when the membership changes: votequorum then receives an old `nodeinfo` message of its own, which
-    /// cancels the registration. The C qdevice exits in this case. [C: `message_handler_req_exec_votequorum_nodeinfo` in
-    /// exec/votequorum.c]
+    /// The registration can be lost during a membership change, when votequorum receives one of its own outdated `nodeinfo` messages. The C
+    /// qdevice exits in this case. [C: `message_handler_req_exec_votequorum_nodeinfo` in exec/votequorum.c]
     fn call_as_device(
         &mut self,
         call: impl Fn(&mut Votequorum, &CStr) -> Result<(), CsError>,
@@ -303,7 +311,7 @@ impl VotequorumClient {
         self.attach_text();
     }
 
-    /// Attaches the text to the device. votequorum forgets it with the registration.
+    /// Sends the device's status text to votequorum. This must be repeated after each registration, because unregistering discards the text.
     fn attach_text(&mut self) {
         let text = self.text.clone();
         if let Err(error) = self.connected().and_then(|it| it.set_text(&text)) {
@@ -340,8 +348,8 @@ impl VotequorumClient {
 
 /// Registers the device, first removing a nameless device if votequorum has one.
 ///
-/// A registration during a membership change can leave such a device behind, and votequorum would then reject all others until it restarts.
-/// [C: `message_handler_req_exec_votequorum_qdevice_reg` in exec/votequorum.c]
+/// A registration during a membership change can leave a nameless device behind. Unless that device is removed, votequorum rejects every other
+/// device until corosync restarts. [C: `message_handler_req_exec_votequorum_qdevice_reg` in exec/votequorum.c]
 fn register(connection: &mut Votequorum, name: &CStr) -> Result<(), CsError> {
     match connection.register(name) {
         Err(CsError::EXIST) if NamelessDevice::Unregister.send().is_ok() => {
