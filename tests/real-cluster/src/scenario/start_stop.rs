@@ -13,6 +13,16 @@ pub(super) fn scenarios() -> Vec<Scenario> {
     vec![
         Scenario::new("boot2", "two nodes get three votes", boot),
         Scenario::new(
+            "boot4",
+            "four nodes start at once, and each gets the vote",
+            |stage| {
+                stage.with_cluster(Conf::of_nodes(4, Device::default()), |cluster, _| {
+                    cluster.boot()
+                })
+            },
+        )
+        .by_name_only(),
+        Scenario::new(
             "shutdown",
             "-H of both tools stops both daemons with exit code 0",
             |stage| stop(stage, StopBy::Tool),
