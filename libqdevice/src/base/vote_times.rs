@@ -80,7 +80,7 @@ pub fn after_restart(heartbeat: Millis) -> Millis {
     silent(slow_heartbeat(heartbeat))
 }
 
-/// Minimum time between the end of a lease and the server's timeout, in milliseconds. Heartbeats below 1 s only leave room for a smaller margin.
+/// Minimum time between the end of a lease and the server's timeout, in milliseconds. It does not apply to heartbeats below 1 s.
 const MARGIN: u64 = 250;
 
 /// Returns how long the server waits for a silent node's lease to expire, measured from the node's last message.
@@ -157,7 +157,8 @@ pub fn echo(heartbeat: Millis) -> Millis {
     Millis(every.min(heartbeat.0 / 2).max(1))
 }
 
-/// Returns how long a node with a lease can be silent before the server considers it unreachable. This is twice the [`echo`] interval.
+/// Returns how long a node with a lease can be silent before the server considers it unreachable.
+/// A node applies the same limit to its server. This is twice the [`echo`] interval.
 pub fn missed_echo(heartbeat: Millis) -> Millis {
     millis(times(echo(heartbeat), 2))
 }

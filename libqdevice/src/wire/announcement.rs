@@ -70,7 +70,7 @@ pub struct Announcement {
     /// using different servers or a different cluster name.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub runs: BTreeSet<u64>,
-    /// Random number that identifies the process of each connected server in corosync.conf, keyed by host name. The numbers are only sent while
+    /// Maps the host name of each configured and connected server to the random number that identifies its process. The numbers are only sent while
     /// the nodes have not yet agreed on these servers, or while a node is joining.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub processes: BTreeMap<String, u64>,

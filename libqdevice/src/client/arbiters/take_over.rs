@@ -17,7 +17,7 @@ pub(in crate::client) struct TakeOver(Option<Target>);
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 enum Target {
     Agreement,
-    /// The takeover replaces the stored server ids, because the nodes have no agreement. Each entry contains the index of a link and the
+    /// A takeover in a cluster without an agreement, which replaces the stored server ids. Each entry contains the index of a link and the
     /// identity of its new server.
     Links(Vec<(usize, ServerIdentity)>),
 }

@@ -158,7 +158,7 @@ impl Guard {
 
     /// Handles a report that a node has kept its vote while it was disconnected. Returns whether the kept vote is accepted.
     ///
-    /// The vote is accepted if the node holds an unexpired grant for `member.ring`, and no other ring can have the vote. The grant is then
+    /// The vote is only accepted if the node holds an unexpired grant for `member.ring`, and no other ring can have the vote. The grant is then
     /// renewed over the new connection, and any pending proposal is cancelled.
     pub fn on_kept_vote(&mut self, now: Time, node: NodeId, member: &Member) -> bool {
         if !member.membership.contains(node) {
@@ -194,7 +194,7 @@ impl Guard {
 
     /// Records that a node received its last vote from another server.
     ///
-    /// If this is the cluster's first report about its previous server, the guard starts to [wait for all nodes](Self::awaits_nodes). Returns
+    /// If no node has reported the source of its last vote before, the guard starts to [wait for all nodes](Self::awaits_nodes). Returns
     /// whether that wait was started.
     pub(super) fn on_other_server(&mut self) -> bool {
         let begins = self.last_server == LastServer::Unknown && self.mode != Mode::TestAlgorithm;

@@ -125,7 +125,7 @@ impl GuardStore {
 
     /// Returns an upper bound for the expiry of any current grant in a cluster that uses `algorithm`.
     ///
-    /// The grant of a C client that uses 2nodelms never expires. An attacker could pose as such a client under a real cluster's name, and leave
+    /// Only the grant of a C client that uses 2nodelms never expires. An attacker could pose as such a client under a real cluster's name, and leave
     /// behind a grant that blocks the cluster forever. The bound prevents this, unless the real cluster uses 2nodelms too.
     fn latest_expiry(&self, now: Time, algorithm: Algorithm) -> Time {
         if algorithm == Algorithm::TwoNodeLms {

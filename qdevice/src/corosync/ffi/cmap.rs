@@ -9,7 +9,8 @@ use std::ptr;
 
 /// Connection to cmap, corosync's configuration map.
 ///
-/// While corosync is synchronising a new ring, every method except [`Self::fd`] can block for up to half a minute.
+/// While corosync is synchronising a new ring, every method except [`Self::fd`] can block until the synchronisation ends,
+/// which may take half a minute or longer.
 pub struct Cmap {
     functions: CmapFunctions,
     handle: u64,

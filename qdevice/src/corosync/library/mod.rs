@@ -229,7 +229,7 @@ impl Corosync for Library {
 
 /// Maximum time to wait for a ring to finish synchronising before the device is registered.
 ///
-/// After this time, the synchronisation is past the phase in which a registration can crash corosync. Waiting longer could cause a deadlock:
+/// After this time, the synchronisation is past the phase in which a registration can crash corosync. Waiting longer could stall the ring for `sync_timeout`:
 /// the ring is waiting for another node's device, and that device's arbiter may be waiting for this daemon.
 const SYNCHRONISATION_WAIT: Duration = Duration::from_secs(2);
 
