@@ -158,7 +158,7 @@ pub fn echo(heartbeat: Millis) -> Millis {
 }
 
 /// Returns how long a node with a lease can be silent before the server considers it unreachable.
-/// A node applies the same limit to its server. This is twice the [`echo`] interval.
+/// The limit is twice the [`echo`] interval, and a node also applies it to its server.
 pub fn missed_echo(heartbeat: Millis) -> Millis {
     millis(times(echo(heartbeat), 2))
 }

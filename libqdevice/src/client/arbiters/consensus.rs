@@ -453,7 +453,8 @@ fn is_new(wanted: &BTreeSet<Arbiter>, agreed: &BTreeSet<Arbiter>) -> bool {
 
 /// Returns the arbiters that all nodes have in their corosync.conf, or `None` if their lists differ.
 ///
-/// An arbiter's identity is included as soon as any node announces it. Requiring it from all nodes would not work, because older releases never announce that a server is anonymous.
+/// An arbiter's identity is included as soon as any node announces it. Requiring it from all nodes would not work, because older releases never
+/// announce that a server is anonymous.
 fn wanted_by(all: &[&Announcement]) -> Option<BTreeSet<Arbiter>> {
     if !all
         .iter()

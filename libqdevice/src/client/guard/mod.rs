@@ -341,8 +341,8 @@ impl Guard {
 
     /// Whether the node must not cast the vote, regardless of its grants.
     ///
-    /// One reason to abstain is that `wait_for_all` has [ended too early](Proof::has_lost_wait) on a lone node. This reason does not apply if the node is already casting
-    /// the vote, because votequorum is then about to send a quorum notification.
+    /// One reason to abstain is that `wait_for_all` has [ended too early](Proof::has_lost_wait) on a lone node. This reason does not apply if
+    /// the node is already casting the vote, because votequorum is then about to send a quorum notification.
     pub fn must_abstain(&self, local: &Local) -> bool {
         local.withholds_vote()
             || self.proof.doubts_quorum(local)

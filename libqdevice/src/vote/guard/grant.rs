@@ -59,8 +59,8 @@ pub struct Holder {
 impl Holder {
     /// Returns the time until which this grant keeps the ring `winner` from getting the vote. `node` is the disconnected holder of the grant.
     ///
-    /// Returns `None` if `winner` is the grant's ring or a newer one,
-    /// and `node` is a member of `winner`, or if the grant has no expiry time.
+    /// Returns `None` if the grant has no expiry time. It also does so if `node` is a member of `winner`, provided that `winner` is the
+    /// grant's own ring or a newer one.
     pub(super) fn blocks_until(&self, node: NodeId, winner: &Grant) -> Option<Time> {
         let until = self.until?;
         // Ring numbers only grow: a node in a newer ring has left all older ones for good.

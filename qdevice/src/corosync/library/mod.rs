@@ -229,8 +229,8 @@ impl Corosync for Library {
 
 /// Maximum time to wait for a ring to finish synchronising before the device is registered.
 ///
-/// After this time, the synchronisation is past the phase in which a registration can crash corosync. Waiting longer could stall the ring for `sync_timeout`:
-/// the ring is waiting for another node's device, and that device's arbiter may be waiting for this daemon.
+/// After this time, the synchronisation is past the phase in which a registration can crash corosync. Waiting longer could stall the ring
+/// for `sync_timeout`, because it is waiting for another node's device, and that device's arbiter may be waiting for this daemon.
 const SYNCHRONISATION_WAIT: Duration = Duration::from_secs(2);
 
 /// How long a poll is retried while corosync is busy. After this time the poll fails, so that the node checks its leases before trying again.
