@@ -2,6 +2,7 @@ use super::process::LoggedProcess;
 use super::{Signal, TIME_LIMIT, Testbed, ask, program};
 use anyhow::{Context, Result, anyhow};
 use std::fs;
+use std::io::ErrorKind;
 use std::net::SocketAddr;
 use std::os::unix::net::UnixDatagram;
 use std::path::PathBuf;
@@ -45,9 +46,17 @@ impl Testbed {
         let process = self.arbiter.insert(started);
         let mut word = [0; 512];
         loop {
-            let length = ready
-                .recv(&mut word)
-                .map_err(|_| anyhow!("no READY=1 from the arbiter\n{}", process.log()))?;
+            let length = match ready.recv(&mut word) {
+                Ok(length) => length,
+                // With a timeout, any signal interrupts the call, such as the SIGCHLD of another test.
+                Err(error) if error.kind() == ErrorKind::Interrupted => continue,
+                Err(error) => {
+                    return Err(anyhow!(
+                        "no READY=1 from the arbiter: {error}\n{}",
+                        process.log()
+                    ));
+                }
+            };
             if word[..length].starts_with(b"READY=1") {
                 return Ok(());
             }
