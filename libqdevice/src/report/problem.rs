@@ -72,7 +72,8 @@ impl Problem {
 
     /// Whether an alarm about this problem already points to the subject of `other`.
     pub(crate) fn covers(&self, other: &Self) -> bool {
-        self.level() == HealthLevel::Gone || self.node().is_some() && self.node() == other.node()
+        let hides_other = self.level() == HealthLevel::Gone && *other != Self::ClientRejected;
+        hides_other || self.node().is_some() && self.node() == other.node()
     }
 
     /// Returns the level while this problem is present.

@@ -43,8 +43,12 @@ impl Topic {
         !self.unsent.is_empty()
     }
 
-    pub(super) const fn remind_at(&self) -> Option<u64> {
-        self.remind_at
+    pub(super) fn remind_at(&self) -> Option<u64> {
+        if self.is_unresolved() {
+            self.remind_at
+        } else {
+            None
+        }
     }
 
     /// Whether a problem is open, or is expected to return.
