@@ -4,9 +4,7 @@ use crate::cli::{self, CliError, Invocation, NAME, Options, USAGE};
 use crate::corosync::{Corosync, Library};
 use crate::hub::Ended;
 use crate::left_vote;
-use crate::signals::SHUTDOWN_TIMEOUT;
-use crate::start::{Start, prepare};
-use libqdevice::base::Level;
+use crate::start::{Start, leave, prepare};
 use libqdevice::io::detach::{Readiness, is_daemon, start_daemon};
 use libqdevice::io::log::{Log, Place, tell};
 use libqdevice::io::{help_hint, options, show_help, show_version, systemd};
@@ -14,7 +12,6 @@ use std::ffi::OsString;
 use std::fmt::Display;
 use std::io::{self, Write as _};
 use std::process::ExitCode;
-use tokio::time::timeout;
 
 /// Runs the program. `args` starts with its name.
 pub fn main(args: impl IntoIterator<Item = OsString>) -> ExitCode {
@@ -114,6 +111,7 @@ pub async fn daemon(
             match &ended {
                 Ok(Ended::Restarting(vote))
                     if left_vote::store(&options.settings.lock_file, vote) => {}
+                Ok(Ended::Unregistered) => {}
                 _ => leave(&mut corosync).await,
             }
             // Keep the lock until the device is unregistered. Another instance may then register its own.
@@ -123,7 +121,7 @@ pub async fn daemon(
         Err(fault) => Err(fault),
     };
     match ended {
-        Ok(Ended::Requested | Ended::Restarting(_)) => ExitCode::SUCCESS,
+        Ok(Ended::Requested | Ended::Unregistered | Ended::Restarting(_)) => ExitCode::SUCCESS,
         Ok(Ended::Failed) => ExitCode::FAILURE,
         Err(fault) => {
             tell(fault.level, &fault.text);
@@ -132,17 +130,6 @@ pub async fn daemon(
             }
             ExitCode::FAILURE
         }
-    }
-}
-
-async fn leave(corosync: &mut impl Corosync) {
-    match timeout(SHUTDOWN_TIMEOUT, corosync.leave()).await {
-        Ok(faults) => {
-            for fault in &faults {
-                tell(Level::Warning, fault);
-            }
-        }
-        Err(_) => tell!(Warning, "Unable to unregister votequorum device. No answer"),
     }
 }
 

@@ -19,7 +19,7 @@ use crate::link::{Limits, Link, Target};
 use crate::links::Links;
 use crate::resolve::{ServerName, resolve_nodes};
 use crate::service_manager::report_ready;
-use crate::signals::Signals;
+use crate::signals::{SHUTDOWN_TIMEOUT, Signals};
 use crate::stalls::Stalls;
 use crate::vote_log::VoteLog;
 use libqdevice::base::{Level, NodeName};
@@ -202,9 +202,32 @@ impl Start<'_> {
                 return Err(crit("Can't get initial votequorum membership information."));
             }
         };
-        hub.finish_alarms(&ended).await;
-        hub.heuristics.shutdown().await;
-        Ok(ended)
+        Ok(finish(hub, ended).await)
+    }
+}
+
+/// Cleans up after the main loop.
+async fn finish(mut hub: Hub<'_, impl Corosync>, mut ended: Ended) -> Ended {
+    if ended == Ended::Requested && hub.has_alarms_to_close() {
+        // The mail can take a while, and corosync must not wait for a device that no longer polls.
+        leave(hub.corosync).await;
+        hub.close_alarms().await;
+        ended = Ended::Unregistered;
+    }
+    hub.record_late_stop().await;
+    hub.heuristics.shutdown().await;
+    ended
+}
+
+/// Unregisters the device.
+pub(crate) async fn leave(corosync: &mut impl Corosync) {
+    match timeout(SHUTDOWN_TIMEOUT, corosync.leave()).await {
+        Ok(faults) => {
+            for fault in &faults {
+                tell(Level::Warning, fault);
+            }
+        }
+        Err(_) => tell!(Warning, "Unable to unregister votequorum device. No answer"),
     }
 }
 

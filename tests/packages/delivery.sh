@@ -138,5 +138,8 @@ removed_device() {
     step node2 "$tool remove --yes"
     tries=120 soon "node1 misses the device of node2" relayed '"problems":\["node-apart"\]'
     step node1 "$tool remove --yes"
+    # systemd kills a delivery that Exim has started within the unit, so the mail may have to wait for a queue run.
+    step node1 'sendmail -q'
+    check "the wait for the mail is not mistaken for a stalled disk" warns_of_nothing 'stalled disk'
     soon "the removal of its own device closes that alarm" relayed '"new":"ok","reason":"removed"'
 }

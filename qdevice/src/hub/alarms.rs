@@ -1,6 +1,6 @@
 //! Tracks the node's health, sends alarm mail and writes the health file. None of this affects the vote.
 
-use super::{Ended, Hub};
+use super::Hub;
 use crate::corosync::Corosync;
 use crate::health_log::log_level;
 use libqdevice::events::{Delivery, EventKind, Source};
@@ -79,23 +79,21 @@ impl<C: Corosync> Hub<'_, C> {
         let _ = timeout(USUAL_WRITE, disk_work::finish()).await;
     }
 
-    /// Completes the alarms after the main loop has ended.
-    pub(crate) async fn finish_alarms(&mut self, ended: &Ended) {
-        let is_removed = self.is_removed && *ended == Ended::Requested;
-        if is_removed {
-            self.close_alarms().await;
-        }
-        if is_removed || !self.is_stopping && self.signals.has_received() {
+    /// Records a clean stop if the main loop has ended before it could do so.
+    pub(crate) async fn record_late_stop(&mut self) {
+        if !self.is_stopping && (self.is_removed || self.signals.has_received()) {
             self.record_stop().await;
         }
     }
 
-    /// Clears the active alarms when the device is removed permanently, and waits briefly so that the hooks can report the change.
-    async fn close_alarms(&mut self) {
+    /// Whether the device is being removed while an alarm is open, so that no later process could send the all-clear.
+    pub(crate) fn has_alarms_to_close(&self) -> bool {
         let has_alarm = self.event_publisher.builder().health_level() > HealthLevel::Ok;
-        if !has_alarm && !self.event_publisher.outbox().is_unfinished() {
-            return;
-        }
+        self.is_removed && (has_alarm || self.event_publisher.outbox().is_unfinished())
+    }
+
+    /// Closes the open alarms, and gives the hooks time to report that.
+    pub(crate) async fn close_alarms(&mut self) {
         let event = self.event_publisher.builder_mut().retire();
         log_level(&event);
         self.event_publisher.publish_one(event);
@@ -111,14 +109,15 @@ impl<C: Corosync> Hub<'_, C> {
             }
         };
         let _ = tokio::join!(timeout(LAST_MAIL, mail), sleep(LAST_HOOKS));
+        self.store_alarms();
     }
 }
 
 /// How long a stopping daemon waits for the health file to be written before it resumes the main loop.
 const USUAL_WRITE: Duration = Duration::from_millis(50);
 
-/// Maximum time to wait for the final alarm mail to be sent. During this wait, the device stays registered but no longer polls.
-const LAST_MAIL: Duration = Duration::from_secs(3);
+/// Longest wait for the last mail. Without DNS, Exim needs 6 s to accept one.
+const LAST_MAIL: Duration = Duration::from_secs(15);
 
 /// Time allowed for D-Bus and for hooks other than mail to deliver the final event.
 const LAST_HOOKS: Duration = Duration::from_millis(500);

@@ -87,6 +87,8 @@ pub(crate) struct Hub<'a, C> {
 pub(crate) enum Ended {
     /// A shutdown was requested.
     Requested,
+    /// The device was removed from this node, and has already been unregistered.
+    Unregistered,
     /// A restart was requested. The next process takes over this vote.
     Restarting(LeftVote),
     /// A fatal error, which was logged.
