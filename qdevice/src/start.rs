@@ -202,12 +202,14 @@ impl Start<'_> {
                 return Err(crit("Can't get initial votequorum membership information."));
             }
         };
-        Ok(finish(hub, ended).await)
+        let ended = finish_alarms(&mut hub, ended).await;
+        hub.heuristics.shutdown().await;
+        Ok(ended)
     }
 }
 
-/// Cleans up after the main loop.
-async fn finish(mut hub: Hub<'_, impl Corosync>, mut ended: Ended) -> Ended {
+/// Closes the alarms of a removed device and records a clean stop, after the main loop has ended.
+async fn finish_alarms(hub: &mut Hub<'_, impl Corosync>, mut ended: Ended) -> Ended {
     if ended == Ended::Requested && hub.has_alarms_to_close() {
         // The mail can take a while, and corosync must not wait for a device that no longer polls.
         leave(hub.corosync).await;
@@ -215,7 +217,6 @@ async fn finish(mut hub: Hub<'_, impl Corosync>, mut ended: Ended) -> Ended {
         ended = Ended::Unregistered;
     }
     hub.record_late_stop().await;
-    hub.heuristics.shutdown().await;
     ended
 }
 
