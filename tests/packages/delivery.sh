@@ -1,5 +1,5 @@
 # shellcheck shell=bash disable=SC2016,SC2154 # The machines expand their commands, and mail.sh sets the variables.
-# Cases of mail.sh in which the mail server is away, slow or strict. They need the case set_up_mail.
+# Cases of mail.sh in which the mail server is away, slow or strict.
 
 mail_settings=/etc/corosync/qdevice-mail.conf
 

@@ -5,11 +5,20 @@ set -u
 . "$here/follow.sh"
 . "$here/delivery.sh"
 
-mail_exim() { mail_trial bookworm exim4-daemon-light; }
-# Debian 13 also has another OpenSSL.
-mail_postfix() { mail_trial trixie postfix; }
+routine='quiet_routine quiet_outages quiet_boot'
+failures='lost_node lost_arbiter lost_quorum silence power_cut'
+delivery='broken_mail_server late_mail_server absent_mail_server restart_without_mail_server slow_mail_server released_mail_hook
+    strict_relay long_names removed_device'
 
-mail_trial() { # SUITE PACKAGE
+exim_routine() { mail_trial bookworm exim4-daemon-light "$routine"; }
+exim_failures() { mail_trial bookworm exim4-daemon-light "$failures"; }
+exim_delivery() { mail_trial bookworm exim4-daemon-light "$delivery"; }
+# Debian 13 also has another OpenSSL.
+postfix_routine() { mail_trial trixie postfix "$routine"; }
+postfix_failures() { mail_trial trixie postfix "$failures"; }
+postfix_delivery() { mail_trial trixie postfix "$delivery"; }
+
+mail_trial() { # SUITE PACKAGE CASES
     local commands=0 token name root=$roots/$1-$2-root
     local server_root=$root node_root=$root
     say "Mails and signals: $2 on $1"
@@ -22,9 +31,8 @@ mail_trial() { # SUITE PACKAGE
         on $name 'journalctl --rotate; journalctl --vacuum-time=1s' >/dev/null 2>&1
     done
     all_join
-    for case in ${CASES:-set_up_mail quiet_routine quiet_outages quiet_boot lost_node lost_arbiter lost_quorum silence \
-        power_cut broken_mail_server late_mail_server absent_mail_server restart_without_mail_server slow_mail_server released_mail_hook \
-        strict_relay long_names removed_device}; do
+    set_up_mail
+    for case in ${CASES:-$3}; do
         $case
     done
     check "no shutdown has warned about D-Bus" warns_of_nothing D-Bus
@@ -249,4 +257,4 @@ power_cut() {
     announces "a power cut that is over" '||'
 }
 
-run_trials mail_exim mail_postfix
+run_trials exim_routine exim_failures exim_delivery postfix_routine postfix_failures postfix_delivery
