@@ -105,9 +105,9 @@ guide_prometheus() {
     check "and a node's" on node1 'corosync-qdevice-tool --prometheus | grep . | promtool check metrics'
     soon "Prometheus sees both nodes connected" has_result 'count(corosync_qdevice_connected==1)' 2
     soon "and the server with one cluster" has_result corosync_qnetd_clusters 1
-    check "the server's own metrics unit serves them" on server 'cd /usr/share/doc/corosync-qnetd/examples/monitoring &&
-        cp corosync-qnetd-metrics.service /etc/systemd/system && systemctl enable --now corosync-qnetd-metrics &&
-        sleep 2 && wget -q -O - http://127.0.0.1:9643/metrics | grep "^corosync_qnetd_clusters 1"'
+    check "the server's own metrics unit starts" on server 'cd /usr/share/doc/corosync-qnetd/examples/monitoring &&
+        cp corosync-qnetd-metrics.service /etc/systemd/system && systemctl enable --now corosync-qnetd-metrics'
+    soon "and serves them" on server 'wget -q -O - http://127.0.0.1:9643/metrics | grep "^corosync_qnetd_clusters 1"'
     sleep 90
     check "no alert fires" has_result 'count(ALERTS{alertstate="firing"})or+vector(0)' 0
     on server 'systemctl stop corosync-qnetd'

@@ -31,6 +31,13 @@ on_armv6() {
 corosync_starts() { sh_inside 'wc -l </run/corosync-starts'; }
 device_runs() { inside systemctl is-active corosync-qdevice; }
 
+crash_corosync() {
+    local starts
+    starts=$(corosync_starts)
+    check "corosync crashes" inside systemctl kill -s KILL corosync
+    soon "its own unit restarts it" sh_inside "test \$(wc -l </run/corosync-starts) -gt $starts"
+}
+
 # Starts node 2 in a network namespace, with a newer configuration than that of node 1.
 newer_node() {
     sh_inside 'set -e
@@ -69,8 +76,7 @@ UNIT
     sh_inside "systemctl stop corosync; systemctl reset-failed; printf '[Service]\nRestart=on-failure\n' >$settings/restart.conf
         systemctl daemon-reload; systemctl start corosync-qdevice"
     soon "a device that is not enabled has the vote" is_quorate
-    check "corosync crashes, and its own unit restarts it" inside systemctl kill -s KILL corosync
-    sleep 1
+    crash_corosync
     soon "the device returns" is_quorate
     check "an administrator stops the device and restarts corosync" sh_inside 'systemctl stop corosync-qdevice && systemctl restart corosync'
     sleep 1
@@ -86,9 +92,8 @@ slow_resume() {
         echo RestartSec=3 >>$settings/restart.conf
         systemctl daemon-reload; systemctl reset-failed; systemctl start corosync-qdevice"
     soon "the device has the vote again" is_quorate
-    check "corosync crashes on a slow machine" inside systemctl kill -s KILL corosync
-    sleep 1
-    soon "the device returns there too" is_quorate
+    crash_corosync
+    soon "the device also returns on a slow machine" is_quorate
     sh_inside "systemctl stop corosync-qdevice-resume corosync-qdevice; systemctl reset-failed; rm -r $resume"
 }
 

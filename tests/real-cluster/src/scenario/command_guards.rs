@@ -8,12 +8,12 @@ use super::commands::{
 };
 use super::{Outcome, Scenario, Stage, only_ours};
 use crate::arbiters::addresses;
-use crate::cluster::Place;
+use crate::cluster::{EVENT_TIMEOUT, Place};
 use crate::conf::{CLUSTER, Conf, Device, QNETD};
 use crate::daemon::Daemon;
 use crate::interrupt;
+use crate::program::Side;
 use anyhow::{Result, ensure};
-use std::time::Duration;
 
 pub(super) fn scenarios() -> Vec<Scenario> {
     vec![
@@ -66,7 +66,10 @@ fn change_port(stage: &Stage<'_>) -> Result<Outcome> {
         ];
         let program = cluster.programs().ours.join("corosync-qnetd");
         let second = Daemon::start(cluster.qnetd_host(), &program, &arguments)?;
-        interrupt::pause(Duration::from_secs(2))?;
+        interrupt::until("a reply of the second arbiter", EVENT_TIMEOUT, || {
+            let status = cluster.qnetd_tool(Side::Ours, &["-s", "-p", "/run/second.sock"])?;
+            Ok((status.code == Some(0)).then_some(()))
+        })?;
         let set = format!("arbiters set {QNETD}:5404");
         let confirmed = format!("{set} --yes");
         expect_refusal(cluster, 1, &confirmed, "is still responding")?;

@@ -154,8 +154,7 @@ fn on_each_node(
     step: fn(&mut Cluster, u32) -> Result<()>,
 ) -> Result<()> {
     if order == Reload::First {
-        reload(cluster, 1)?;
-        interrupt::pause(Duration::from_secs(1))?;
+        reload_arbiters(cluster)?;
     }
     for id in cluster.ids() {
         step(cluster, id)?;
@@ -419,9 +418,22 @@ pub(super) fn boot(cluster: &mut Cluster) -> Result<()> {
 /// Names the new arbiter in corosync.conf, reloads it and restarts the qdevices.
 fn change_arbiter(cluster: &mut Cluster) -> Result<()> {
     cluster.configure(with_arbiter(NEW, cluster.conf().device.tls))?;
-    reload(cluster, 1)?;
-    interrupt::pause(Duration::from_secs(1))?;
+    reload_arbiters(cluster)?;
     restart_qdevices(cluster)
+}
+
+/// Reloads corosync.conf, and waits until both nodes have the same arbiters. `corosync-cfgtool` waits only for its own node.
+fn reload_arbiters(cluster: &Cluster) -> Result<()> {
+    reload(cluster, 1)?;
+    let arbiters = |id| {
+        let host = cluster.node(id)?.host();
+        host.run("corosync-cmapctl", &["quorum.device.net.host"])
+            .map(|output| output.stdout)
+    };
+    let loaded = arbiters(1)?;
+    interrupt::until("the reload on node 2", EVENT_TIMEOUT, || {
+        Ok((arbiters(2)? == loaded).then_some(()))
+    })
 }
 
 pub(super) fn restart_qdevices(cluster: &mut Cluster) -> Result<()> {
