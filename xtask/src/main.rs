@@ -265,7 +265,7 @@ fn release(root: &Path, options: &ReleaseOptions) -> Outcome {
         return Ok(());
     }
     setup::install_or_name(&[setup::RELEASE_TRIALS, setup::SIGNING])?;
-    let mut trial = package_script(root, "repository")?;
+    let mut trial = package_script(root, "repository");
     trial.arg(files);
     run::status_of(trial, "repository")
 }

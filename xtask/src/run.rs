@@ -6,6 +6,9 @@ use std::sync::mpsc::{RecvTimeoutError, channel};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
+/// Working directory of the scripts that build and test packages.
+const PACKAGES: &str = "target/packages";
+
 /// Success, or a message for the user.
 pub(crate) type Outcome = Result<(), String>;
 
@@ -60,14 +63,20 @@ pub(crate) fn cargo_tool(root: &Path, tool: &str, args: &[&str]) -> Outcome {
     status_of(command, &format!("cargo {tool}"))
 }
 
-/// Returns the command of a script in `tests/packages`, with its working directory.
-pub(crate) fn package_script(root: &Path, name: &str) -> Result<Command, String> {
-    script(root, &format!("tests/packages/{name}.sh"))
+/// Returns the command of a script in `tests/packages`, with a time limit, because a broken package can make it hang.
+pub(crate) fn package_script(root: &Path, name: &str) -> Command {
+    let mut limited = Command::new("timeout");
+    // Without --foreground, Ctrl-C would not reach the script.
+    limited
+        .args(["--foreground", "--verbose", "--kill-after=90s", "50m"])
+        .arg(root.join(format!("tests/packages/{name}.sh")))
+        .env("WORK", root.join(PACKAGES));
+    limited
 }
 
 /// Returns the command of a script that works in the build root of the packages.
 pub(crate) fn script(root: &Path, path: &str) -> Result<Command, String> {
-    let work = root.join("target/packages");
+    let work = root.join(PACKAGES);
     fs::create_dir_all(&work).map_err(|e| format!("{}: {e}", work.display()))?;
     let mut script = Command::new(root.join(path));
     script.env("WORK", work);

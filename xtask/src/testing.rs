@@ -136,7 +136,7 @@ fn rest(root: &Path, results: &mut Results) -> Outcome {
     );
     let mut scenarios = scenarios(root, "usual")?;
     scenarios.args(["--idle-jobs", "12"]);
-    let mut trial = package_script(root, "quick")?;
+    let mut trial = package_script(root, "quick");
     trial.args(beside_xtask("xtask")?.parent());
     // Both wait most of the time.
     let clusters = [
@@ -174,7 +174,7 @@ fn rest(root: &Path, results: &mut Results) -> Outcome {
     for (name, started) in waiting {
         results.finish(name, started, ScenarioReader::default());
     }
-    let mut harmless = package_script(root, "harmless")?;
+    let mut harmless = package_script(root, "harmless");
     harmless.args(beside_xtask("xtask")?.parent());
     results.check_many("harmless commands", harmless, ScenarioReader::default());
     Ok(())
