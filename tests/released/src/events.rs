@@ -6,7 +6,7 @@ use libqdevice::base::{
     RejectReason, RingId, ServerLoss, TieBreaker, Vote, VoteReason,
 };
 use libqdevice::events::{Event, EventKind, NO_VOTE, Record, Source};
-use libqdevice::report::{ForcedEnd, ForcedState};
+use libqdevice::report::{ForcedEnd, ForcedState, HealthLevel, HealthState};
 use serde_json::Value;
 
 /// Returns the events. Each word of a field is in one of them.
@@ -132,6 +132,19 @@ fn events(turn: usize) -> Vec<Event> {
             word(ForcedEnd::TABLE, turn),
             changed(word(ForcedState::TABLE, turn), EventKind::ForceChanged),
         ),
+        Event {
+            node: None,
+            summary: Some(text()),
+            ..because(
+                word(HealthState::TABLE, turn),
+                explained(changed(
+                    word(HealthLevel::TABLE, turn),
+                    EventKind::HealthChanged,
+                )),
+            )
+        },
+        EventKind::HookTest.into(),
+        EventKind::UnplannedRestart.into(),
         explained(
             EventKind::CertificateExpiring {
                 subject: text(),
