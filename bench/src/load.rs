@@ -17,6 +17,8 @@ pub(crate) struct Load {
     pub(crate) steady: Micros,
     /// Number of clusters to partition, one after the other.
     pub(crate) splits: usize,
+    /// Whether to stop after the heartbeats.
+    pub(crate) storm_only: bool,
 }
 
 impl Load {
@@ -29,7 +31,7 @@ impl Load {
         fleet.start_heartbeats(SECOND);
         fleet.run_for(SECOND)?;
         steady(&mut fleet, &server, self.steady, &mut note)?;
-        if program.name == "floor" {
+        if self.storm_only || program.name == "floor" {
             return Ok(());
         }
         splits(&mut fleet, self.splits.min(self.clients / 2), &mut note)?;

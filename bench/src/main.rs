@@ -49,7 +49,7 @@ fn main() -> Result<()> {
 fn run(words: &ArgMatches, what: &str, csv: Option<&PathBuf>, figures: &mut Figures) -> Result<()> {
     raise_descriptor_limit()?;
     let mut programs = vec![program(words, "C")?, program(words, "ours")?];
-    if what == "load" {
+    if matches!(what, "load" | "storm") {
         programs.push(Program {
             name: "floor",
             path: std::env::current_exe()?.with_file_name("floor"),
@@ -86,6 +86,7 @@ fn run(words: &ArgMatches, what: &str, csv: Option<&PathBuf>, figures: &mut Figu
                     clients,
                     steady,
                     splits,
+                    storm_only: what == "storm",
                 };
                 match what {
                     "real" => load.real_storm(program, figures)?,
@@ -121,11 +122,9 @@ fn command() -> Command {
     };
     Command::new("bench")
         .about("Compares our server and the C server with many clusters")
-        .arg(
-            Arg::new("what")
-                .required(true)
-                .value_parser(["load", "real", "dbus", "hostile", "tls", "table", "page"]),
-        )
+        .arg(Arg::new("what").required(true).value_parser([
+            "load", "storm", "real", "dbus", "hostile", "tls", "table", "page",
+        ]))
         .arg(
             Arg::new("clients")
                 .long("clients")

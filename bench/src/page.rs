@@ -36,21 +36,23 @@ const RESULTS: [(&str, &str, u64); 5] = [
     ),
 ];
 
-/// Text, figure and number of clients of each cost that is compared with other servers.
-const RATIOS: [(&str, &str, u64); 4] = [
+/// Text, figure and numbers of clients of each cost that is compared with other servers.
+const RATIOS: [(&str, &str, &[u64]); 4] = [
     (
         "CPU time per connecting node",
         "storm: CPU per client (us)",
-        2000,
+        SIZES,
     ),
-    ("CPU time per heartbeat", HEARTBEATS, 2000),
-    ("Memory per node", "storm: memory per client (KiB)", 2000),
+    ("CPU time per heartbeat", HEARTBEATS, SIZES),
+    ("Memory per node", "storm: memory per client (KiB)", SIZES),
     (
         "CPU time to start with TLS",
         "TLS RSA-2048: CPU to start (ms)",
-        100,
+        &[100],
     ),
 ];
+
+const SIZES: &[u64] = &[100, 2000, 10_000];
 
 /// Seconds of processor time for the heartbeats of 10,000 nodes in one second.
 const HEARTBEATS: &str = "steady: CPU per 10000 echoes (s)";
@@ -64,7 +66,7 @@ const PICTURE: (&str, &str) = (
 const HEAD: &str = "| Measurement | C version | This version |\n|---|---:|---:|\n";
 
 const RATIOS_HEAD: &str =
-    "| Cost | Relative to the C version | Relative to the floor |\n|---|---:|---:|\n";
+    "| Cost | Nodes | Relative to the C version | Relative to the floor |\n|---|---:|---:|---:|\n";
 
 /// Updates the results and the picture in the directory of the page.
 pub(crate) fn update(figures: &Figures, docs: &Path) -> Result<()> {
@@ -94,16 +96,23 @@ fn with_results(page: &str, figures: &Figures) -> Result<String> {
         )?;
     }
     let mut ratios = String::new();
-    for (cost, name, clients) in RATIOS {
-        let ratio = |program| {
-            let ratio = figures.ratio(name, clients, program);
-            let digits = |ratio| if ratio < 0.1 { 2 } else { 1 };
-            ratio.map_or_else(
-                || "–".to_owned(),
-                |ratio| format!("{ratio:.*}", digits(ratio)),
-            )
-        };
-        writeln!(ratios, "| {cost} | {} | {} |", ratio("C"), ratio("floor"))?;
+    for (cost, name, sizes) in RATIOS {
+        for &clients in sizes {
+            let ratio = |program| {
+                let ratio = figures.ratio(name, clients, program);
+                let digits = |ratio| if ratio < 1.0 { 2 } else { 1 };
+                ratio.map_or_else(
+                    || "–".to_owned(),
+                    |ratio| format!("{ratio:.*}", digits(ratio)),
+                )
+            };
+            writeln!(
+                ratios,
+                "| {cost} | {clients} | {} | {} |",
+                ratio("C"),
+                ratio("floor")
+            )?;
+        }
     }
     let page = with_table(page, HEAD, &results)?;
     with_table(&page, RATIOS_HEAD, &ratios)

@@ -35,6 +35,18 @@ fn measures_few_clients_with_all_servers() {
 }
 
 #[test]
+fn storm_ends_after_the_heartbeats() {
+    let Some(server) = server() else {
+        return;
+    };
+    let text = measure(&server, &["storm"]);
+    assert!(
+        text.contains("steady: ") && !text.contains("split: "),
+        "{text}"
+    );
+}
+
+#[test]
 fn measures_few_clients_on_a_bus() {
     if test_support::skip::without(&["dbus-daemon", "busctl"]) {
         return;
