@@ -198,11 +198,7 @@ first_steps() {
 
 # The clock belongs to the kernel of the machine that runs the trial, which may have no NTP client.
 warns_only_about_clock() {
-    local report
-    report=$(on server 'corosync-qnetd-tool --doctor')
-    echo "$report"
-    echo "$report" | grep -q '^ok ' && ! echo "$report" | grep -v -e '^ok ' -e '^ ' -e '^Summary: no errors' \
-        -e 'The clock is not synchronised' -e 'The arbiter is running with -s on'
+    doctor_lacks server corosync-qnetd-tool '.severity == "error" or (.code | IN("clock", "tls-optional") | not)'
 }
 
 # The same over ssh, with the certificate program of each make.

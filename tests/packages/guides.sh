@@ -19,20 +19,21 @@ proposals() {
         grep -oE '\b(systemctl|firewall-cmd|ufw|timedatectl|mv) [^,;:(]+'
 }
 
-# solved MACHINE REPORT PROBLEM [OTHER [BY_HAND]]: follows the fix that a report has for a problem.
+# solved MACHINE REPORT CODE [OTHER [BY_HAND]]: follows the fix that a report has for a problem.
 #
 # The commands run on the machine OTHER. BY_HAND is what the fix describes in words.
 solved() {
     local other=${4:-$1} proposed
     soon "$1: $2 finds: $3" reports "$1" "$2" "$3"
-    proposed=$(grep -F -A 1 -- "$3" "$work/report" | proposals)
+    proposed=$(fix_for "$3")
     check "$other: ${proposed//$'\n'/; }" on "$other" "set -ex; ${5:-true}; ${proposed:-false}"
     soon "which solves it" finds_no_more "$1" "$2" "$3"
     # The doctor gives other advice while the cluster is still recovering.
     soon "the nodes are together" are_together
     soon "both nodes have the vote" votes 2
 }
-reports() { on "$1" "$2" | tee "$work/report" && grep -qF -- "$3" "$work/report"; }
+reports() { on "$1" "$2" | tee "$work/report" && grep -qx " *Code: $3" "$work/report"; }
+fix_for() { grep -x -B 1 " *Code: $1" "$work/report" | proposals; }
 finds_no_more() { ! reports "$@" && grep -q '^ok ' "$work/report"; }
 
 proposed_commands() {
@@ -44,30 +45,30 @@ proposed_commands() {
     for firewall in firewalld ufw; do
         check "$firewall starts" on server "$(starts $firewall)"
         soon "and blocks the port" on node1 '! nc -z -w 1 server 5403'
-        solved server "$server" 'The firewall blocks port 5403'
+        solved server "$server" firewall
         check "started again" on server "$(starts $firewall)"
         check "it still lets nodes connect" on node1 'nc -z -w 1 server 5403'
         on server "$(stops $firewall)"
     done
     # systemd-timesyncd does not run in a container, so the command can only enable it.
-    if finds server "$server" 'The clock is not synchronised' >/dev/null; then
-        check "timedatectl set-ntp true" on server "$(finds server "$server" 'The clock is not synchronised' | proposals)"
+    if reports server "$server" clock >/dev/null; then
+        check "timedatectl set-ntp true" on server "$(fix_for clock)"
         check "enables the NTP client" on server 'systemctl is-enabled systemd-timesyncd'
     fi
 
     on server "echo 'COROSYNC_QNETD_OPTIONS=\"-l 127.0.0.1\"' >$options; systemctl restart corosync-qnetd"
-    solved server "$server" 'which other hosts cannot reach' server "rm $options"
+    solved server "$server" loopback-only server "rm $options"
     on server "echo 'COROSYNC_QNETD_OPTIONS=\"-s off\"' >$options; systemctl restart corosync-qnetd"
-    solved server "$server" 'The arbiter is running with -s off' server "rm $options"
+    solved server "$server" tls-off server "rm $options"
     on server 'systemctl stop corosync-qnetd'
-    solved server "$server" 'Cannot connect to corosync-qnetd'
+    solved server "$server" daemon-stopped
     on server 'systemctl stop corosync-qnetd'
-    solved node1 "$node" 'Cannot connect to the arbiter' server
+    solved node1 "$node" server-unreachable server
 
     on node1 'systemctl stop corosync'
-    solved node1 "$node" 'corosync is not running'
+    solved node1 "$node" corosync-stopped
     on node1 'systemctl stop corosync-qdevice'
-    solved node1 "$node" 'Cannot connect to corosync-qdevice'
+    solved node1 "$node" daemon-stopped
 }
 
 # The server's identity in a file and back, as the messages of the certificate program say.

@@ -307,7 +307,7 @@ certificates_for_tools() {
 # has_certificates TOOL: whether its doctor finds the certificates and proposes nothing for them.
 has_certificates() {
     sh_inside "$1 --doctor >/run/report; cat /run/report
-        grep -q '^ok .*certificate' /run/report && ! grep -e certutil -e 'cannot read' /run/report"
+        grep -q '^ok .*certificate' /run/report && ! grep -e certutil -e 'Code: keys-unreadable' /run/report"
 }
 
 # Daemons whose certificates are elsewhere.

@@ -10,6 +10,8 @@ use crate::program::Side;
 use crate::reports;
 use anyhow::{Context as _, Result, ensure};
 use libqdevice::certs::{Credential, KeyKind};
+use libqdevice::report::Code;
+use libqdevice::report::checks::{Finding, Severity};
 use std::fs;
 use std::time::Duration;
 
@@ -33,20 +35,35 @@ pub(super) fn scenarios() -> Vec<Scenario> {
     ]
 }
 
+const DOCTOR: [&str; 2] = ["--doctor", "--json"];
+
+/// Returns the codes of the findings with this severity.
+fn codes(report: &Finished, severity: Severity) -> Result<Vec<Code>> {
+    let findings: Vec<Finding> =
+        serde_json::from_value(reports::validated(&report.stdout)?["findings"].take())?;
+    Ok(findings
+        .iter()
+        .filter(|finding| finding.severity == severity)
+        .map(|finding| finding.code)
+        .collect())
+}
+
 fn doctor(stage: &Stage<'_>) -> Result<Outcome> {
     stage.with_cluster(Conf::of_nodes(2, Device::default()), |cluster, _| {
         cluster.start_qnetd(&[])?;
         cluster.start_cluster()?;
         cluster.wait_for_all_votes()?;
-        finds(cluster, 1, "WARNING  corosync.conf sets tls: off")?;
+        let report = examine(cluster, &DOCTOR)?;
+        ensure!(
+            report.code == Some(1) && codes(&report, Severity::Warning)?.contains(&Code::TlsOff),
+            "{report:?}"
+        );
         cluster.take_qnetd()?.kill()?;
-        finds(cluster, 2, "ERROR    Cannot connect to the arbiter: ")?;
-        let text = examine(cluster, &["--doctor"])?.stdout;
-        let errors = text
-            .lines()
-            .filter(|line| line.starts_with("ERROR"))
-            .count();
-        ensure!(errors == 1, "one cause has one finding: {text}");
+        let report = examine(cluster, &DOCTOR)?;
+        ensure!(
+            report.code == Some(2) && codes(&report, Severity::Error)? == [Code::ServerUnreachable],
+            "one cause has one finding: {report:?}"
+        );
         Ok(())
     })
 }
@@ -196,7 +213,7 @@ pub(super) fn finds(cluster: &Cluster, exit_code: i32, finding: &str) -> Result<
         output.code == Some(exit_code) && is_found,
         "{finding}: {output:?}"
     );
-    let json = examine(cluster, &["--doctor", "--json"])?;
+    let json = examine(cluster, &DOCTOR)?;
     ensure!(json.code == Some(exit_code), "{json:?}");
     reports::validated(&json.stdout)?;
     Ok(())
