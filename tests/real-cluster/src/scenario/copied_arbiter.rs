@@ -43,9 +43,11 @@ pub(super) fn scenarios() -> Vec<Scenario> {
 fn start_copy(cluster: &Cluster) -> Result<Host> {
     let (original, address) = (cluster.qnetd_host(), addresses(2)[1]);
     let copy = cluster.add_host("second", address)?;
-    let keys = original.outside("/etc/corosync/qnetd")?;
+    // The tokens are behind a link to the state directory.
+    run_tool(cluster, original, "cp -aL qnetd copied")?;
+    let keys = original.outside("/etc/corosync/copied")?;
     let start = format!(
-        "cp -a '{}' . && systemctl start corosync-qnetd",
+        "cp -aT '{}' qnetd && systemctl start corosync-qnetd",
         keys.display()
     );
     run_tool(cluster, &copy, &start)?;
