@@ -160,6 +160,7 @@ pub(crate) const RELEASE_TRIALS: &[Need] = &[
     program("python3", "python3"),
     program("readelf", "binutils"),
     program("qemu-aarch64-static", "qemu-user-static"),
+    program("tini", "tini"),
 ];
 
 /// Installs missing packages, or lists them if it cannot install them.
