@@ -27,11 +27,16 @@ pub enum FakeServer {
 /// File on the host of a [`FakeServer::Slow`].
 pub const DELAY_FILE: &str = "/etc/corosync/delay";
 
+/// File on the host of a fake server that changes its behaviour for new connections.
+pub const BEHAVIOUR_FILE: &str = "/etc/corosync/behaviour";
+
 /// Serves until the process is killed.
-pub fn serve(fake_server: FakeServer) -> Result<()> {
+pub fn serve(mut fake_server: FakeServer) -> Result<()> {
     let listener = TcpListener::bind((Ipv4Addr::UNSPECIFIED, PORT))?;
     for stream in listener.incoming() {
         let stream = stream?;
+        let requested = fs::read_to_string(BEHAVIOUR_FILE).unwrap_or_default();
+        fake_server = requested.parse().unwrap_or(fake_server);
         // One thread per connection: clients must not wait for each other.
         thread::spawn(move || serve_client(stream, fake_server));
     }
@@ -47,7 +52,8 @@ const GARBAGE: [u8; 10] = [0, 1, 0, 0, 0, 4, 0, 0, 0xff, 0xff];
 
 fn serve_client(mut stream: TcpStream, fake_server: FakeServer) {
     match fake_server {
-        FakeServer::Closed => return,
+        // Dropping the stream would send a reset instead whenever the client's message has already arrived.
+        FakeServer::Closed => drop(stream.shutdown(Shutdown::Write)),
         // The client notices a failure, because its connection ends.
         FakeServer::Slow => return drop(pass_on(stream)),
         FakeServer::Mute => {}

@@ -7,7 +7,7 @@ use super::{Outcome, Scenario, Stage};
 use crate::clock::Moment;
 use crate::cluster::{Cluster, EVENT_TIMEOUT, Place};
 use crate::conf::{CLUSTER, Conf, Device, QNETD};
-use crate::fake_server::FakeServer;
+use crate::fake_server::{BEHAVIOUR_FILE, FakeServer};
 use crate::interrupt;
 use crate::program::Side;
 use crate::quorum_status::Flag;
@@ -69,11 +69,10 @@ fn fake_qnetd(stage: &Stage<'_>) -> Result<Outcome> {
         ] {
             // The daemon logs its health only after this time. Lines about the last step must not count for the next.
             interrupt::pause(cluster.conf().device.timeout + AT_ONCE)?;
-            // The first one runs already. The gap of a restart would add errors of other kinds to the log.
-            if !matches!(fake_server, FakeServer::Closed) {
-                cluster.take_qnetd()?.kill()?;
-                cluster.start_fake_server(fake_server)?;
-            }
+            // The gap of a restart would add errors of other kinds to the log.
+            cluster
+                .qnetd_host()
+                .write(BEHAVIOUR_FILE, &fake_server.to_string())?;
             split_and_join(cluster, &fake_server.to_string(), max_lines, outcome)?;
         }
         cluster.take_qnetd()?.kill()?;
