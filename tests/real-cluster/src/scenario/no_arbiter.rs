@@ -88,7 +88,11 @@ fn wait_for_quorum_without_vote(cluster: &Cluster) -> Result<Moment> {
         .votes()
         .settle("quorum without qnetd", EVENT_TIMEOUT, |now| {
             now.all(&[1, 2], |s| {
-                s.members.len() == 2 && s.in_service() && s.total == 2 && !s.has(Flag::Cast)
+                s.members.len() == 2
+                    && s.in_service()
+                    && s.total == 2
+                    && s.has(Flag::Registered)
+                    && !s.has(Flag::Cast)
             })
         })
 }
@@ -103,9 +107,10 @@ fn split_and_join(
     max_lines: usize,
     outcome: &mut Outcome,
 ) -> Result<()> {
+    let before = interrupt::until("a log line with a known level", EVENT_TIMEOUT, || {
+        Ok(Some(lines(cluster)?).filter(|&count| count > 0))
+    })?;
     let began = Moment::now();
-    let before = lines(cluster)?;
-    ensure!(before > 0, "no line of the logs has a known level");
     let (left, right) = ([Place::Node(1)], [Place::Node(2)]);
     cluster.cut(&left, &right)?;
     let goal = "both nodes are alone and not quorate";
