@@ -156,7 +156,9 @@ gets_playbook() {
     for name in $machines; do on "$name" ': >/etc/apt/sources.list'; done
 }
 
-# It needs the rpm packages of clone_with_dnf.
+# The playbook installs the rpm packages that the clone has built.
+clone_and_playbook_with_dnf() { clone_with_dnf && playbook_other_sources; }
+
 playbook_other_sources() {
     local play="$playbook --tags install --limit node2" source
     say "The playbook with a repository, and with dnf"
@@ -309,4 +311,4 @@ PLAY
 }
 
 small_root &&
-    run_trials beside_other_rust clone_with_dnf playbook_with_files playbook_upgrade playbook_other_sources guide_ansible guide_template
+    run_trials beside_other_rust clone_and_playbook_with_dnf playbook_with_files playbook_upgrade guide_ansible guide_template
