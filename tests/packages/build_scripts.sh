@@ -90,8 +90,10 @@ clone_with_dnf() {
     for name in $machines; do on "$name" 'echo assumeyes=1 >>/etc/dnf/dnf.conf'; done
     # The first round ends with the C version, so the second begins with an upgrade.
     for _ in 1 2; do follow docs/guide/upgrade.md 'Fedora and RHEL'; done
-    says 'Downgraded:'
-    for name in $machines; do check "$name has the C version again" on "$name" 'rpm -qa "corosync-q*" | grep -e -3.0.3-'; done
+    for name in $machines; do
+        check "$name has downgraded our package" on "$name" 'dnf history info last | grep "Downgraded *corosync-q.*-4\."'
+        check "$name has the C version again" on "$name" 'rpm -qa "corosync-q*" | grep -e -3.0.3-'
+    done
     lan_down
 }
 # Runs the first command of the fix in the last output.
