@@ -296,14 +296,25 @@ released_volume() {
 }
 
 released_clone() {
-    say "The Compose file of the latest release, and its command for an update"
+    local latest update
+    on server 'cp -a /root/give /root/new'
+    # Scripts may still contain the command of 4.0.0-rc.6.
+    update_clone 45ca95d3 'docker compose up -d --build'
+    latest=$("$here/../released/latest.sh")
+    mapfile -t update < <(git -C "$here" show "$latest:$container_guide" |
+        sed -n -e 's/git pull [^&]*&& //' -e '/^## Update$/,/^#/s/^    //p')
+    update_clone "$latest" "${update[@]}"
+}
+update_clone() { # RELEASE COMMAND...
+    local command
+    say "The Compose file of $1, and its commands for an update"
     typed server "docker rm -f qnetd-setup; docker compose down -v; docker rmi -f $image"
-    git -C "$here/../.." archive "$("$here/../released/latest.sh")" | on server 'mv /root/give /root/new && mkdir /root/give && tar -x -C /root/give'
+    git -C "$here/../.." archive "$1" | on server 'rm -r /root/give && mkdir /root/give && tar -x -C /root/give'
     typed server 'docker compose up -d'
     container_serves
     our_nodes_join
     on server 'cp -a /root/new/. /root/give'
-    typed server 'docker compose up -d --build'
+    for command in "${@:2}"; do typed server "$command"; done
     tries=120 soon "both nodes have the vote" container_votes
     check "the container has the new image" on server \
         "test \"\$($engine container inspect -f '{{.Image}}' qnetd)\" = \"\$($engine image inspect -f '{{.Id}}' $image)\" &&
