@@ -107,8 +107,10 @@ fn split_and_join(
     max_lines: usize,
     outcome: &mut Outcome,
 ) -> Result<()> {
+    let is_ours = cluster.pairing().qdevice == Side::Ours;
+    // The C daemon logs a closed connection only at debug level, so its count can be zero.
     let before = interrupt::until("a log line with a known level", EVENT_TIMEOUT, || {
-        Ok(Some(lines(cluster)?).filter(|&count| count > 0))
+        Ok(Some(lines(cluster)?).filter(|&count| count > 0 || !is_ours))
     })?;
     let began = Moment::now();
     let (left, right) = ([Place::Node(1)], [Place::Node(2)]);
@@ -124,7 +126,7 @@ fn split_and_join(
     wait_for_quorum_without_vote(cluster)?;
     interrupt::pause((began + WINDOW).left())?;
     let written = lines(cluster)? - before;
-    if cluster.pairing().qdevice == Side::Ours {
+    if is_ours {
         ensure!(answered < AT_ONCE, "{what}: answered after {answered:?}");
         ensure!(written <= max_lines, "{what}: {written} lines");
     }
