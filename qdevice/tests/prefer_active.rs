@@ -2,18 +2,11 @@
 
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
+use std::fs;
 use std::process::Command;
-use std::{env, fs};
 use test_support::{script, skip};
 
 const PROGRAM: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../dist/prefer-active");
-
-/// Returns a command that finds Pacemaker's tools, which are not in the `PATH` of an ordinary user on Debian.
-fn command_with_sbin(program: &str) -> Command {
-    let mut command = Command::new(program);
-    command.env("PATH", env::var("PATH").unwrap() + ":/usr/sbin:/sbin");
-    command
-}
 
 /// Returns the nodes that are active after Pacemaker's scheduler has placed these resources on nodes 1 and 2.
 ///
@@ -58,7 +51,8 @@ fn active_nodes_after(resources: &[&str], change: &str) -> Vec<u32> {
     fs::write(&file, cib).unwrap();
     // A bundle needs one transition to start, and another to be promoted.
     for events in [&["--node-up=n1", "--node-up=n2"][..], &[], &[]] {
-        let output = command_with_sbin("crm_simulate")
+        let output = Command::new("crm_simulate")
+            .env("PATH", skip::search_path())
             .args(["--simulate", "--in-place", "--xml-file"])
             .arg(&file)
             .args(events)
@@ -71,7 +65,8 @@ fn active_nodes_after(resources: &[&str], change: &str) -> Vec<u32> {
         let lines: Vec<&str> = cib.lines().filter(|line| !is_guest(line)).collect();
         fs::write(&file, lines.join("\n")).unwrap();
     }
-    let output = command_with_sbin("sh")
+    let output = Command::new("sh")
+        .env("PATH", skip::search_path())
         .args(["-ec", change])
         .env("CIB_file", &file)
         .output()

@@ -11,9 +11,9 @@
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
+use std::ffi::OsString;
 use std::fmt::Display;
 use std::io::{self, Write as _};
-use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::LazyLock;
 use std::{env, thread};
@@ -44,6 +44,16 @@ pub fn without(files: &[&str]) -> bool {
     missing
         .inspect(|file| because(format!("{file} is not installed")))
         .is_some()
+}
+
+/// Returns the `PATH` in which [`without`] looks for programs.
+///
+/// It includes the `sbin` directories, which Debian leaves out for an ordinary user, so a test needs it to start a program from there.
+#[must_use]
+pub fn search_path() -> OsString {
+    let mut path = env::var_os("PATH").unwrap_or_default();
+    path.push(":/usr/sbin:/sbin");
+    path
 }
 
 /// Skips the test if it may not create namespaces. Returns whether it is skipped.
@@ -88,10 +98,8 @@ fn unless(is_possible: bool, reason: &str) -> bool {
 }
 
 fn is_installed(file: &str) -> bool {
-    let path = env::var_os("PATH").unwrap_or_default();
-    let mut folders = env::split_paths(&path).chain(["/usr/sbin", "/sbin"].map(PathBuf::from));
     // An absolute path replaces the folder.
-    folders.any(|folder| Path::join(&folder, file).is_file())
+    env::split_paths(&search_path()).any(|folder| folder.join(file).is_file())
 }
 
 #[cfg(test)]
