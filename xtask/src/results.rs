@@ -115,7 +115,7 @@ impl Results {
         if reader.has_failures() {
             return;
         }
-        if let Err(why) = outcome {
+        if let Err(why) = outcome.and_then(|()| reader.check_selection()) {
             println!("{why}");
             self.failed.push(name.to_owned());
         }
@@ -158,6 +158,10 @@ pub(crate) trait Reader {
     fn read(&mut self, line: &str, results: &mut Results);
     /// Returns whether a failed check was found.
     fn has_failures(&self) -> bool;
+    /// Fails if the command has succeeded only because its filter matches nothing.
+    fn check_selection(&self) -> Outcome {
+        Ok(())
+    }
 }
 
 /// Reads the output of `cargo test --no-fail-fast`, standard error included.
@@ -173,6 +177,8 @@ pub(crate) struct TestReader {
     /// Reasons of the tests of the current target that have skipped something. cargo counts them as passed.
     skips: BTreeMap<String, BTreeSet<String>>,
     has_failures: bool,
+    /// Number of selected tests in all targets so far. It stays `None` with options such as `--no-run` and `--list`.
+    selected: Option<usize>,
 }
 
 impl TestReader {
@@ -191,6 +197,8 @@ impl Reader for TestReader {
             reasons.insert(reason.to_owned());
         } else if let Some((name, reason)) = ignored(line) {
             results.skip(name, 1, [reason.to_owned()]);
+        } else if let Some(count) = selected(line) {
+            *self.selected.get_or_insert(0) += count;
         } else if line == "failures:" {
             self.is_failing = true;
             self.names.clear();
@@ -218,6 +226,19 @@ impl Reader for TestReader {
     fn has_failures(&self) -> bool {
         self.has_failures
     }
+
+    fn check_selection(&self) -> Outcome {
+        if self.selected == Some(0) {
+            return Err("No test has run. Check the spelling of its name.".to_owned());
+        }
+        Ok(())
+    }
+}
+
+/// Returns the count in `running 12 tests`.
+fn selected(line: &str) -> Option<usize> {
+    let (count, _) = line.strip_prefix("running ")?.split_once(" test")?;
+    count.parse().ok()
 }
 
 /// Returns name and reason in `skip  NAME: REASON`. The line of an unfinished test may come first.
@@ -301,6 +322,19 @@ mod tests {
             reader.read(line, &mut results);
         }
         results
+    }
+
+    #[test]
+    fn filter_without_a_match_fails() {
+        let failed = |output: &str| {
+            let (mut results, mut echo) = (Results::default(), Command::new("echo"));
+            echo.arg(output);
+            results.check_many("tests", echo, TestReader::default());
+            results.failed
+        };
+        assert_eq!(failed("running 0 tests\nrunning 0 tests"), ["tests"]);
+        assert!(failed("running 1 test\nrunning 0 tests").is_empty());
+        assert!(failed("only_listed: test").is_empty());
     }
 
     #[test]
