@@ -21,6 +21,15 @@ pub(crate) struct Tarball {
     pub(crate) crates: Vec<Crate>,
 }
 
+/// Prints a note if the working tree differs from the last commit.
+pub(crate) fn mention_uncommitted_changes(root: &Path) -> Result<(), String> {
+    let changes = ["status", "--porcelain", "--untracked-files=no"];
+    if !output(root, "git", &changes)?.is_empty() {
+        println!("Note: this uses the last commit, without your uncommitted changes.");
+    }
+    Ok(())
+}
+
 /// Creates the tarball of the last commit in `target/dist`.
 pub(crate) fn make(root: &Path) -> Result<Tarball, String> {
     let version = version(root)?;
@@ -30,10 +39,7 @@ pub(crate) fn make(root: &Path) -> Result<Tarball, String> {
     remove(&tree)?;
     fs::create_dir_all(&folder).map_err(|e| format!("{}: {e}", folder.display()))?;
 
-    let changes = ["status", "--porcelain", "--untracked-files=no"];
-    if !output(root, "git", &changes)?.is_empty() {
-        println!("Note: this builds the last commit, without your uncommitted changes.");
-    }
+    mention_uncommitted_changes(root)?;
     println!("\n== Copy the source and download its crates");
     let at = output(root, "git", &["log", "-1", "--format=%ct"])?;
     let date = output(root, "git", &["log", "-1", "--format=%cD"])?;

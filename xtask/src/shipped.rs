@@ -18,7 +18,7 @@ const UNPACK: &str = r#"cp "$0" .
 pub(crate) fn build(root: &Path) -> Outcome {
     let commit = output(root, "git", &["rev-parse", "HEAD"])?;
     if files::read(&root.join(STAMP)).is_ok_and(|built| built == commit) {
-        return Ok(());
+        return dist::mention_uncommitted_changes(root);
     }
     let folder = root.join(FOLDER);
     setup::install_or_name(&[setup::DEB, setup::DEB_TRIALS])?;
