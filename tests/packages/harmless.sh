@@ -109,6 +109,7 @@ stand_ins() { # CARGO
             --print) echo /usr ;;
             -vV) echo "host: x86_64-unknown-linux-gnu" ;;
             test) printf "running 1 test\ntest one ... ok\ntest result: ok. 1 passed; 0 failed\n" ;;
+            nextest) case $* in *misspelt*) ;; *) echo "long-tests::long one" ;; esac ;;
             vendor) mkdir vendor ;;
             --edition) until [ "$1" = -o ]; do shift; done; install /bin/true "$2" ;;
             tree) mkdir -p "$CARGO_HOME/registry/src/all/some-1.0" && echo "some v1.0|MIT" ;;
@@ -244,6 +245,8 @@ tasks() {
     done
     # With stand-ins, the packages for the second stage cannot be built.
     check "xtask nightly" harmless says '<== source: done' xtask nightly source cluster
+    check "it rejects a misspelt name before the first stage" sh -c '! xtask nightly source misspelt >/run/rejected 2>&1 &&
+        grep "^xtask: .*misspelt" /run/rejected && ! grep "==> source" /run/rejected'
     rm /run/bin/xz
     # shellcheck disable=SC2086
     for task in 'test --all' 'packages rpm --build-only' 'repository KEY' release; do interrupts apt-get xtask $task; done

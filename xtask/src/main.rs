@@ -167,15 +167,15 @@ fn dist(root: &Path) -> Outcome {
     Ok(())
 }
 
-/// Builds packages of the last commit. Unless that is all, runs their part of the release check.
+/// Builds packages of the last commit. Unless that is all, runs their tests from the release check.
 fn packages(root: &Path, kind: PackageKind, build_only: bool) -> Outcome {
     require_namespaces("packages")?;
-    let part = |name| nightly::run(root, &nightly::Options::only(name));
+    let tests = |name| nightly::run(root, &nightly::Options::only(name));
     let (path, needs): (_, &[&[setup::Need]]) = match (kind, build_only) {
-        (PackageKind::Deb, false) => return part("packages::deb"),
-        (PackageKind::Rpm, false) => return part("packages::rpm"),
-        (PackageKind::Clone, false) => return part("clone"),
-        (PackageKind::Container, _) => return part("containers::container"),
+        (PackageKind::Deb, false) => return tests("packages::deb"),
+        (PackageKind::Rpm, false) => return tests("packages::rpm"),
+        (PackageKind::Clone, false) => return tests("clone"),
+        (PackageKind::Container, _) => return tests("containers::container"),
         (PackageKind::Deb, true) => ("dist/build-in-root", &[setup::DEB]),
         (PackageKind::Rpm, true) => (
             "tests/packages/rpm.sh",
@@ -300,6 +300,7 @@ mod tests {
     #[test]
     fn rejects_unknown_arguments() {
         assert!(parse("release --build-only").is_ok());
+        assert!(parse("nightly --again model").is_ok());
         for line in [
             "release --build",
             "gates all",

@@ -4,7 +4,7 @@ use crate::run::{Outcome, fail_if_any, status_of, step};
 use crate::{machine, selection, setup, shipped, testing};
 use clap::Args;
 use std::path::Path;
-use std::process::Command;
+use std::process::{Command, Stdio};
 
 /// Stages of the release check. The name of a long test starts with its stage.
 const CHECK: [&str; 7] = [
@@ -31,6 +31,9 @@ pub(crate) struct Options {
     /// Only list the tests
     #[arg(long)]
     list: bool,
+    /// Accepted for older scripts; tests always run again
+    #[arg(long = "again", hide = true)]
+    _again: bool,
     /// Options of cargo nextest
     #[arg(value_name = "OPTION", last = true)]
     nextest: Vec<String>,
@@ -42,6 +45,7 @@ impl Options {
             names: vec![name.to_owned()],
             minutes: 0,
             list: false,
+            _again: false,
             nextest: Vec::new(),
         }
     }
@@ -53,8 +57,13 @@ pub(crate) fn run(root: &Path, options: &Options) -> Outcome {
     if !machine::succeeds(env!("CARGO"), &["nextest", "--version"]) {
         crate::run::cargo(root, &["install", "cargo-nextest"])?;
     }
+    let names: Vec<String> = options.names.iter().flat_map(|name| expand(name)).collect();
+    // A misspelt name must fail before the long builds and the earlier stages.
+    for name in names.iter().filter(|name| !is_stage(name)) {
+        require_tests(root, name)?;
+    }
     let mut failures = Vec::new();
-    for name in options.names.iter().flat_map(|name| expand(name)) {
+    for name in names {
         if let Err(why) = step(&name, || run_tests(root, &name, options)) {
             failures.push(format!("{name}: {why}"));
         }
@@ -63,27 +72,31 @@ pub(crate) fn run(root: &Path, options: &Options) -> Outcome {
 }
 
 /// Returns the prefixes of test names that an argument stands for. Without a stage, it refers to `source`.
+///
+/// `packages-deb`, the spelling of earlier releases, stands for `packages::deb`.
 fn expand(name: &str) -> Vec<String> {
-    let stage = stage_of(name);
     if name == "check" {
-        CHECK.map(String::from).to_vec()
-    } else if CHECK.contains(&stage) || OTHERS.contains(&stage) {
-        vec![name.to_owned()]
-    } else {
-        vec![format!("source::{name}")]
+        return CHECK.map(String::from).to_vec();
     }
+    let mut spellings = [name.to_owned(), name.replacen('-', "::", 1)].into_iter();
+    let with_stage = spellings.find(|name| is_stage(stage_of(name)));
+    vec![with_stage.unwrap_or_else(|| format!("source::{name}"))]
+}
+
+fn is_stage(name: &str) -> bool {
+    CHECK.contains(&name) || OTHERS.contains(&name)
 }
 
 fn stage_of(name: &str) -> &str {
     name.split_once("::").map_or(name, |(stage, _)| stage)
 }
 
-fn run_tests(root: &Path, name: &str, options: &Options) -> Outcome {
-    let stage = stage_of(name);
+/// Returns the command of nextest that runs or lists the tests whose names start with `name`.
+fn nextest(root: &Path, action: &str, name: &str) -> Command {
     let mut nextest = Command::new(env!("CARGO"));
     nextest
         .current_dir(root)
-        .args(["nextest", if options.list { "list" } else { "run" }])
+        .args(["nextest", action])
         .args(selection::workspace(&[
             "--locked",
             "--test",
@@ -91,11 +104,35 @@ fn run_tests(root: &Path, name: &str, options: &Options) -> Outcome {
         ]))
         .args(["--profile=long", "--run-ignored=all"])
         .arg(format!("--filterset=test(/^{name}/)"))
-        .args(&options.nextest)
         .env("PATH", machine::path())
-        .env("SEARCH_MINUTES", options.minutes.to_string())
         .env_remove("NEXTEST_RETRIES")
         .env_remove("SHIPPED");
+    nextest
+}
+
+/// Fails unless the name of a test starts with `name`.
+fn require_tests(root: &Path, name: &str) -> Outcome {
+    let list = nextest(root, "list", name)
+        .stderr(Stdio::inherit())
+        .output()
+        .map_err(|error| format!("cargo nextest: cannot start: {error}"))?;
+    if !list.status.success() {
+        return Err(format!("cargo nextest list: {}", list.status));
+    }
+    if list.stdout.is_empty() {
+        return Err(format!(
+            "No test's name starts with {name}. To see the names, run: cargo xtask nightly --list"
+        ));
+    }
+    Ok(())
+}
+
+fn run_tests(root: &Path, name: &str, options: &Options) -> Outcome {
+    let stage = stage_of(name);
+    let mut nextest = nextest(root, if options.list { "list" } else { "run" }, name);
+    nextest
+        .args(&options.nextest)
+        .env("SEARCH_MINUTES", options.minutes.to_string());
     if !options.list {
         install_packages(stage)?;
         // These stages compile the programs that they test.
@@ -133,7 +170,9 @@ mod tests {
     fn expands_check_and_short_names() {
         assert_eq!(expand("check"), CHECK);
         assert_eq!(expand("sim"), ["source::sim"]);
-        assert_eq!(expand("search::fuzz"), ["search::fuzz"]);
+        assert_eq!(expand("sim-worlds"), ["source::sim-worlds"]);
+        assert_eq!(expand("search::sim-worlds"), ["search::sim-worlds"]);
+        assert_eq!(expand("search-sim-worlds"), ["search::sim-worlds"]);
     }
 
     #[test]
