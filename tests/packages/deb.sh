@@ -16,7 +16,6 @@ leftovers() {
 }
 certificates() { sh_inside 'cd /etc/corosync && find . -type f -path "*nssdb*" | sort | xargs sha256sum'; }
 restarts() { inside systemctl show -P NRestarts "$1"; }
-status_line() { inside systemctl show -P StatusText "$1"; }
 has_what_is_listed() { diff <(listed "$1") <(installed dpkg -L "corosync-$1"); }
 # Whoever has a core file of the server finds its functions.
 has_debug_information() {
