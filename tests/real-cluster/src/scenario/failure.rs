@@ -5,6 +5,7 @@ use super::{Outcome, Scenario, Stage};
 use crate::clock::Moment;
 use crate::cluster::{Cluster, EVENT_TIMEOUT, Place};
 use crate::conf::{Conf, Device};
+use crate::program::Side;
 use crate::quorum_status::Flag;
 use anyhow::{Result, ensure};
 use std::time::Duration;
@@ -51,9 +52,14 @@ fn corosync_killed(stage: &Stage<'_>) -> Result<Outcome> {
     stage.with_cluster(Conf::of_nodes(2, Device::default()), |cluster, outcome| {
         cluster.boot()?;
         let killed = Moment::now();
+        let limit = match cluster.pairing().qdevice {
+            Side::Ours => NOTICE_TIMEOUT,
+            // The C daemon notices as quickly, but a request to the dead corosync can then delay its exit by 2 s.
+            Side::C => EVENT_TIMEOUT,
+        };
         let node = cluster.node_mut(1)?;
         node.take_corosync()?.kill()?;
-        let status = node.take_qdevice()?.wait(NOTICE_TIMEOUT)?;
+        let status = node.take_qdevice()?.wait(limit)?;
         outcome.add("qdevice ended", Moment::now().since(killed));
         ensure!(status.code() == Some(1), "the qdevice of node 1: {status}");
         outcome.add("node 2 in", wait_for_survivor(cluster, 2)?.since(killed));
