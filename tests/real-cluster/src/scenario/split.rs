@@ -114,14 +114,17 @@ fn come_back(cluster: &Cluster, tie: Tie, outcome: &mut Outcome) -> Result<()> {
     let cut = cluster.cut(&favourite, &other)?;
     let won = wait_for_winner(cluster, tie.other, tie.favourite)?;
     outcome.add("other in", won.since(cut));
-    let back = cluster.join(&favourite, &[Place::Qnetd])?;
-    interrupt::until("qnetd lists four nodes", EVENT_TIMEOUT, || {
-        let shown = cluster.qnetd_tool(cluster.pairing().qnetd, &["-l"])?.stdout;
-        let votes = shown
-            .lines()
-            .filter(|line| line.trim().starts_with("Vote:"));
-        Ok((votes.count() == 4).then_some(()))
-    })?;
+    let back = match cluster.pairing().qnetd {
+        Side::Ours => cluster.join(&favourite, &[Place::Qnetd])?,
+        // If the second node connects before the first has confirmed its NACK, the C arbiter never sends the first one its ACK
+        // (Q19 in tests/differences.md).
+        Side::C => {
+            cluster.join(&favourite[..1], &[Place::Qnetd])?;
+            wait_until_listed(cluster, 3)?;
+            cluster.join(&favourite[1..], &[Place::Qnetd])?
+        }
+    };
+    wait_until_listed(cluster, 4)?;
     let known = Moment::now();
     match tie.keep_active {
         Enabled => {
@@ -134,6 +137,17 @@ fn come_back(cluster: &Cluster, tie: Tie, outcome: &mut Outcome) -> Result<()> {
         }
     }
     Ok(())
+}
+
+/// Waits until qnetd has sent an ACK or a NACK to this number of nodes.
+fn wait_until_listed(cluster: &Cluster, nodes: usize) -> Result<()> {
+    interrupt::until(&format!("qnetd lists {nodes} votes"), EVENT_TIMEOUT, || {
+        let shown = cluster.qnetd_tool(cluster.pairing().qnetd, &["-l"])?.stdout;
+        let votes = shown
+            .lines()
+            .filter(|line| line.trim().starts_with("Vote:") && line.contains("ACK"));
+        Ok((votes.count() == nodes).then_some(()))
+    })
 }
 
 /// Waits until one half is quorate with the device's vote and the other is not. Returns the time at which that began.
