@@ -16,7 +16,7 @@ permissions:
   contents: read
 
 jobs:
-  campaign:
+  stage:
     strategy:
       fail-fast: false
       matrix:
@@ -24,7 +24,7 @@ jobs:
         exclude:
           - stage: ${{ inputs.without || 'none' }}
     runs-on: ubuntu-latest
-    # The campaigns know the C programs of Debian 12. They create namespaces and boot systemd.
+    # The tests know the C programs of Debian 12. They create namespaces and boot systemd.
     container:
       image: rust:1.95-bookworm
       options: --privileged --init
