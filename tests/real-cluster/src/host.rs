@@ -15,8 +15,9 @@ use std::time::Duration;
 /// Time limit of a tool.
 ///
 /// The limit is long, because daemons may reply late. The C qdevice does not reply while it waits
-/// to reconnect, and corosync does not reply during a membership change.
-const TOOL: Duration = Duration::from_secs(60);
+/// to reconnect, and corosync does not reply during a membership change. A command
+/// such as `arbiters set` also waits 50 s for the vote, after its other steps.
+const TOOL: Duration = Duration::from_secs(90);
 
 /// Directories that `PATH` has in a host, after those of the caller.
 const SEARCH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
