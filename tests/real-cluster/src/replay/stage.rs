@@ -33,19 +33,30 @@ pub(super) fn play(cluster: &mut Cluster, plan: &Plan) -> Result<Present> {
         steps.extend(plan.end_of(fault).map(|end| (end, Step::End, number)));
     }
     steps.sort_unstable();
-    let all_nodes_meet = !stage.is_installed.contains(&false)
-        && plan.faults.iter().all(|fault| fault.at >= START_TIME);
-    // A C daemon that registers while the first ring forms can abort corosync, which the simulator does not model.
-    if plan.c_nodes > 0 && all_nodes_meet {
-        stage.cluster.start_corosync()?;
+    let later_steps = steps.split_off(steps.partition_point(|&(at, ..)| at == 0));
+    for (_, step, number) in steps {
+        stage.take(step, number)?;
+    }
+    // A daemon that registers while the nodes first meet can abort corosync, which the simulator does not model.
+    if !stage.is_installed.contains(&false) && has_calm_start(plan) {
+        stage.form_first_rings()?;
     }
     let start = Moment::now();
-    for (at, step, number) in steps {
+    for (at, step, number) in later_steps {
         stage.run_until(start + Duration::from_millis(at))?;
         stage.take(step, number)?;
     }
     stage.run_until(start + Duration::from_millis(plan.settled_at()))?;
     Ok(stage.cluster.votes().present())
+}
+
+/// Returns whether the only faults before [`START_TIME`] are network faults that last throughout that time.
+fn has_calm_start(plan: &Plan) -> bool {
+    plan.faults.iter().all(|fault| {
+        let is_in_network = matches!(fault.kind, FaultKind::Partition(_) | FaultKind::Cut { .. });
+        let lasts = fault.at == 0 && plan.end_of(fault).is_none_or(|end| end >= START_TIME);
+        fault.at >= START_TIME || is_in_network && lasts
+    })
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -100,6 +111,24 @@ impl<'a> Stage<'a> {
         }
         stage.write_files()?;
         Ok(stage)
+    }
+
+    /// Starts corosync on every node, and waits until each network partition has formed one ring.
+    fn form_first_rings(&mut self) -> Result<()> {
+        let nodes = 0..self.plan.nodes;
+        for node in nodes.clone() {
+            self.cluster.node_mut(id_of(node))?.start_corosync()?;
+        }
+        let has_met = |now: &Present, node: usize| {
+            let status = now.node(id_of(node));
+            let peers = self.parts.iter().filter(|&&part| part == self.parts[node]);
+            status.members.len() == peers.count() && !status.syncing
+        };
+        let votes = self.cluster.votes();
+        votes.settle("one ring in each partition", EVENT_TIMEOUT, |now| {
+            nodes.clone().all(|node| has_met(now, node))
+        })?;
+        Ok(())
     }
 
     fn run_until(&mut self, end: Moment) -> Result<()> {
@@ -409,4 +438,28 @@ fn settings_for(side: Side, settings: &str) -> impl Iterator<Item = &str> {
         .split_whitespace()
         .filter(move |setting| side == Side::Ours || !is_only_ours(setting));
     known.flat_map(|setting| ["-S", setting])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use libqdevice::base::Algorithm;
+    use sim::Fault;
+
+    #[test]
+    fn calm_start_allows_lasting_partition() {
+        let is_calm = |at, duration, kind| {
+            has_calm_start(&Plan {
+                faults: vec![Fault { at, duration, kind }],
+                faults_end: 20_000,
+                ..Plan::quiet(0, Algorithm::FfSplit, 2)
+            })
+        };
+        let split = || FaultKind::Partition(vec![0, 1]);
+        assert!(is_calm(0, u64::MAX, split()));
+        assert!(is_calm(START_TIME, 1, FaultKind::Crash(1)));
+        assert!(!is_calm(1, u64::MAX, split()));
+        assert!(!is_calm(0, START_TIME - 1, split()));
+        assert!(!is_calm(0, u64::MAX, FaultKind::Crash(1)));
+    }
 }
