@@ -46,6 +46,11 @@ fi
 on_server --list --json > "$folder/server.json"
 on_node --list --json > "$folder/node.json"
 
+# The mail server is down, so any mail stays in the health files.
+for hooks in /etc/corosync/qnetd/hooks.d "$work/node/hooks.d"; do
+    printf '#!/bin/sh\n# corosync-hook: mail\nexit 75\n' | install -D /dev/stdin "$hooks/mail"
+done
+
 # Node 2 is down, so node 1 needs the vote.
 "$programs/corosync-qnetd" -f -s off &
 arbiter=$!

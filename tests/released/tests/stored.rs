@@ -7,9 +7,12 @@ use e2e::stage::{Programs, Testbed};
 use libqdevice::base::{ClusterName, NodeId, NodeList, RingId, Time, Vote};
 use libqdevice::certs::{JoinToken, OpenTokens, Side, read_deny_list};
 use libqdevice::client::{CmapSnapshot, LastServers, LeftVote};
-use libqdevice::events::{KnownClusters, NodeProblems, StoredAlarms};
+use libqdevice::events::{KnownClusters, NodeProblems, Outbox, StoredAlarms};
+use libqdevice::report::Moment;
 use libqdevice::server::{Action, Event, Memory, PeerId, Server, ServerConfig};
 use libqdevice::wire::{Init, Message, NodeListKind, NodeListReport, PreInit};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 use serde_json::Value;
 use std::ffi::OsString;
 use std::fs;
@@ -17,9 +20,9 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use test_support::namespaces::{IsolatedTest, empty};
 
-const RELEASES: [&str; 9] = [
+const RELEASES: [&str; 10] = [
     "73f043d", "018da59", "d4d93e5", "a94682bf", "ad34e399", "bb01112e", "a4aa5cca", "45ca95d3",
-    "a67c8df8",
+    "a67c8df8", "255d37d6",
 ];
 
 fn path(release: &str, name: &str) -> PathBuf {
@@ -134,19 +137,37 @@ fn unchanged_content_is_written_as_before() {
 /// Both files contain an alarm about the missing node 2.
 #[test]
 fn open_alarms_are_written_as_before() {
-    for release in &RELEASES[8..] {
-        let text = read(release, "servers.health");
-        let problems = NodeProblems::from_text(text.as_bytes()).unwrap();
-        assert_eq!(serde_json::to_string(&problems).unwrap(), text);
-        let stored = StoredAlarms::<NodeProblems>::from_text(text.as_bytes()).unwrap();
-        assert_eq!((stored.problems, stored.running), (problems, false));
+    let text = read("a67c8df8", "servers.health");
+    let problems = NodeProblems::from_text(text.as_bytes()).unwrap();
+    assert_eq!(serde_json::to_string(&problems).unwrap(), text);
+    let stored = StoredAlarms::<NodeProblems>::from_text(text.as_bytes()).unwrap();
+    assert_eq!((stored.problems, stored.running), (problems, false));
 
-        let text = read(release, "state.health");
-        let clusters = KnownClusters::from_text(text.as_bytes()).unwrap();
-        assert_eq!(serde_json::to_string(&clusters).unwrap(), text);
-        let stored = StoredAlarms::<KnownClusters>::from_text(text.as_bytes()).unwrap();
-        assert_eq!((stored.problems, stored.running), (clusters, false));
+    let text = read("a67c8df8", "state.health");
+    let clusters = KnownClusters::from_text(text.as_bytes()).unwrap();
+    assert_eq!(serde_json::to_string(&clusters).unwrap(), text);
+    let stored = StoredAlarms::<KnownClusters>::from_text(text.as_bytes()).unwrap();
+    assert_eq!((stored.problems, stored.running), (clusters, false));
+}
+
+/// Both files contain that alarm too, and its mail, which the mail server has not accepted.
+#[test]
+fn unsent_mail_is_kept_and_sent() {
+    for release in &RELEASES[9..] {
+        assert_mail_is_kept::<NodeProblems>(&read(release, "servers.health"));
+        assert_mail_is_kept::<KnownClusters>(&read(release, "state.health"));
     }
+}
+
+fn assert_mail_is_kept<T: Serialize + DeserializeOwned>(text: &str) {
+    let stored = StoredAlarms::<T>::from_text(text.as_bytes()).unwrap();
+    assert_eq!(serde_json::to_string(&stored).unwrap(), text);
+
+    let saved_at = json(text)["mail"]["saved_at"].as_u64().unwrap();
+    let mut outbox = Outbox::new(Time::default(), Moment(saved_at));
+    outbox.restore(Time::default(), stored);
+    let mail = outbox.poll(Time::from_millis(60_000)).unwrap();
+    assert!(mail.subject.contains("node2 is down"), "{}", mail.subject);
 }
 
 /// Files with an agreement, and the arbiters that count by each.
