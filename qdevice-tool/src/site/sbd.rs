@@ -6,6 +6,7 @@
 
 use super::{Known, Unknown};
 use libqdevice::io::option_files::{last_value, words};
+use libqdevice::io::sbd::{PID_FILE, Watcher, watchers};
 use std::fs::{self, Metadata};
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
@@ -26,7 +27,7 @@ impl Default for SbdFiles {
     fn default() -> Self {
         Self {
             conf: conf_file(Path::new("/etc")),
-            pid: "/run/sbd.pid".into(),
+            pid: PID_FILE.into(),
             link: "/etc/systemd/system/corosync.service.requires/sbd.service".into(),
         }
     }
@@ -63,15 +64,6 @@ pub(crate) struct Watchdog {
     pub(crate) may_be_newer: bool,
 }
 
-/// Child process of a running sbd.
-#[derive(Debug)]
-struct Watcher {
-    /// Name of the watched thing, such as `Cluster` or `/dev/sdb - slot: 0 - uuid: …`.
-    title: String,
-    /// Time from the start of sbd to the start of this process.
-    delay: Duration,
-}
-
 impl Sbd {
     /// Returns `None` unless an sbd that depends on the quorum runs, or starts with corosync.
     pub(crate) fn look(files: &SbdFiles) -> Option<Self> {
@@ -90,9 +82,7 @@ impl Sbd {
         let configured = text.and_then(|text| configured(&text));
         let mut is_file_newer = false;
         let running = watchers.map(|watchers| {
-            let disk_watchers = watchers
-                .iter()
-                .filter(|watcher| watcher.title.starts_with('/'));
+            let disk_watchers = watchers.iter().filter(|watcher| watcher.is_of_disk());
             if let Some(oldest) = disk_watchers.min_by_key(|watcher| watcher.delay) {
                 return of_watched_disk(oldest);
             }
@@ -147,50 +137,6 @@ fn has_link_since(file: &Path, since: (i64, i64)) -> bool {
         };
         time_of_change(&own) > since || has_link_since(&link.with_file_name(target), since)
     })
-}
-
-/// Returns the children of sbd. `None` if it does not run.
-fn watchers(pid_file: &Path) -> Option<Vec<Watcher>> {
-    let pid = fs::read_to_string(pid_file).ok()?;
-    let inquisitor = SbdProcess::read(&Path::new("/proc").join(pid.trim()))?;
-    let processes = fs::read_dir("/proc").ok()?.flatten();
-    let watchers = processes
-        .filter_map(|entry| SbdProcess::read(&entry.path()))
-        .filter(|process| process.parent == pid.trim())
-        .filter_map(|child| {
-            Some(Watcher {
-                title: child.title.strip_prefix("watcher: ")?.to_owned(),
-                delay: child.start.saturating_sub(inquisitor.start),
-            })
-        });
-    Some(watchers.collect())
-}
-
-/// Process whose command line begins with `sbd: `.
-#[derive(Debug)]
-struct SbdProcess {
-    /// The rest of that line.
-    title: String,
-    parent: String,
-    /// Time since the boot.
-    start: Duration,
-}
-
-impl SbdProcess {
-    /// Reads a directory of `/proc`. Returns `None` for a process of another program.
-    fn read(directory: &Path) -> Option<Self> {
-        let line = fs::read_to_string(directory.join("cmdline")).ok()?;
-        let title = line.strip_prefix("sbd: ")?.trim_end_matches(['\0', ' ']);
-        let stat = fs::read_to_string(directory.join("stat")).ok()?;
-        // These are the fields from the third on. [Linux: proc_pid_stat(5)]
-        let fields: Vec<_> = stat.rsplit_once(") ")?.1.split(' ').collect();
-        let ticks: u64 = fields.get(19)?.parse().ok()?;
-        Some(Self {
-            title: title.to_owned(),
-            parent: (*fields.get(1)?).to_owned(),
-            start: Duration::from_millis(ticks.saturating_mul(MILLISECONDS_PER_TICK)),
-        })
-    }
 }
 
 /// Returns the watchdog of a running sbd from the watcher of a disk. A new header has another UUID.
@@ -321,9 +267,6 @@ const DEFAULT_SECONDS: u64 = 5;
 
 /// sbd starts its first watchers at once. A watcher sleeps for at least this time before it notices a new header and is replaced.
 const FIRST_WATCHERS: Duration = Duration::from_secs(1);
-
-/// Unit of the times in `/proc` (`USER_HZ`).
-const MILLISECONDS_PER_TICK: u64 = 10;
 
 #[cfg(test)]
 mod tests {
