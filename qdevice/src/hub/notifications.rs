@@ -7,7 +7,7 @@ use libqdevice::base::NodeId;
 use libqdevice::client::{
     ClusterConfig, CmapSnapshot, Corosync as FromCorosync, Event, unresolved_names,
 };
-use libqdevice::io::clock;
+use libqdevice::io::{clock, sbd};
 
 impl<C: Corosync> Hub<'_, C> {
     pub(super) async fn on_corosync(&mut self, event: CorosyncEvent) -> Option<Ended> {
@@ -18,6 +18,7 @@ impl<C: Corosync> Hub<'_, C> {
             CorosyncEvent::Membership { ring, nodes } => {
                 self.event_publisher
                     .publish(|builder, events| builder.membership(ring, &nodes, events));
+                self.node.set_diskless_sbd(sbd::runs_without_disk());
                 FromCorosync::Membership { ring, nodes }
             }
             CorosyncEvent::Quorum { quorate, nodes } => {

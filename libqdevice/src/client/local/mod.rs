@@ -178,8 +178,8 @@ impl Local {
 
     /// Whether all configured nodes are in the ring, and have enough votes without the device.
     ///
-    /// Such a ring need not wait for the servers' decision. A ring with absent nodes waits even if it does not need the vote, which gives the
-    /// absent nodes time to lose their old quorum.
+    /// Such a ring need not wait for the servers' decision. A ring with absent nodes waits for a while even if it does not need the vote, which
+    /// gives the absent nodes time to lose their old quorum.
     pub(super) fn needs_no_decision(&self) -> bool {
         !self.needs_device() && self.absent_nodes() == 0
     }

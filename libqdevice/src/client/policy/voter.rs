@@ -2,10 +2,11 @@
 //!
 //! This is policy: it keeps the vote without a gap, and does not let corosync wait in vain. [C: qdevice-net-cast-vote-timer.c]
 
-use crate::base::{Millis, Time};
+use crate::base::{Millis, Time, vote_times};
 use crate::client::arbiters::Servers;
 use crate::client::call::context::Turn;
 use crate::client::call::timers::Timer;
+use crate::client::config::ClientConfig;
 use crate::client::guard::{Guard, Polls, Quorum, Wish};
 use crate::vote::WaitForAll;
 
@@ -18,9 +19,13 @@ pub(in crate::client) struct Voter {
     again_at: Time,
     /// Whether votequorum has rejected the last withdrawal, because it was already in the next ring.
     has_missed_withdrawal: bool,
-    /// When a ring of all nodes stops waiting for the servers, or a new daemon stops [doubting](crate::client::guard::Proof::doubts_quorum)
-    /// its quorum and withdraws the vote. `None` in other rings, and once the vote is cast.
+    /// When a ring that needs no vote stops waiting for the servers, or a new daemon stops
+    /// [doubting](crate::client::guard::Proof::doubts_quorum) its quorum and withdraws the vote. `None` in other rings, and once the vote is cast.
     wait_ends_at: Option<Time>,
+    /// When a majority first waited for its absent nodes since the vote was last cast. Later rings do not restart that wait, because after
+    /// a broken link each of them lasts only a few seconds.
+    majority_waits_since: Option<Time>,
+    has_diskless_sbd: bool,
 }
 
 /// Vote that the node wants votequorum to have.
@@ -56,14 +61,27 @@ pub(in crate::client) const fn repeat_poll(turn: &mut Turn<'_>) {
 }
 
 impl Voter {
+    pub(in crate::client) const fn set_diskless_sbd(&mut self, is_running: bool) {
+        self.has_diskless_sbd = is_running;
+    }
+
     pub(in crate::client) fn on_membership(&mut self, turn: &Turn<'_>) {
-        // corosync does not wait for a daemon that has never polled.
-        let is_awaited = turn.guard.polls().last().is_some();
-        // A member that waits for all nodes also waits for the vote. If the ring formed without it, that wait could spread to
-        // the members that serve, and outlast the next failure.
-        let may_form = turn.local.membership.running.wait_for_all == WaitForAll::No;
-        self.wait_ends_at = (is_awaited && may_form && turn.local.needs_no_decision())
-            .then(|| turn.now.after(COMPLETE_RING_WAIT));
+        let local = turn.local;
+        self.wait_ends_at = if turn.guard.polls().last().is_none() {
+            // corosync does not wait for a daemon that has never polled.
+            None
+        } else if local.needs_no_decision() {
+            // A member that waits for all nodes also waits for the vote. If the ring formed without it, that wait could spread to
+            // the members that serve, and outlast the next failure.
+            let may_form = local.membership.running.wait_for_all == WaitForAll::No;
+            may_form.then(|| turn.now.after(COMPLETE_RING_WAIT))
+        } else if local.is_surely_quorate() && !self.has_diskless_sbd {
+            // Diskless SBD does not reset an absent node that still claims quorum, so its peers wait for as long as the servers do.
+            let since = self.majority_waits_since.get_or_insert(turn.now);
+            Some(since.after(majority_wait(&local.config)))
+        } else {
+            None
+        };
     }
 
     /// Repeats the poll after a quorum notification, and a withdrawal once more soon after.
@@ -212,6 +230,7 @@ impl Voter {
         self.has_missed_withdrawal = false;
         if limit.is_some() {
             self.wait_ends_at = None;
+            self.majority_waits_since = None;
         }
     }
 
@@ -301,6 +320,17 @@ fn is_last_poll_better(servers: &Servers, turn: &Turn<'_>) -> bool {
             turn.guard.grant(server).covers_poll()
                 && !turn.guard.allows_poll(server, turn.now, turn.local)
         })
+}
+
+/// Returns how long a ring that is quorate without the vote waits for the servers to give up its absent nodes.
+///
+/// corosync delivers nothing meanwhile, and Proxmox VE resets all nodes if that lasts a minute. The wait therefore only covers the lease
+/// of a node that fell silent `ring_time` before the ring began. In a large cluster that lease has expired already, but the ring still
+/// allows some time for the absent nodes to return.
+fn majority_wait(config: &ClientConfig) -> Millis {
+    let silent = vote_times::silent(config.heartbeat);
+    let rest_of_lease = Millis(silent.0.saturating_sub(config.ring_time.0));
+    rest_of_lease.max(vote_times::merge(config.heartbeat))
 }
 
 /// Time for which a ring of all nodes waits for the servers. It is quorate without them, and corosync delivers nothing meanwhile.

@@ -14,6 +14,7 @@ mod heuristics;
 mod identity;
 mod joining;
 mod kept_vote;
+mod majority;
 mod membership;
 mod other_names;
 mod properties;
