@@ -34,7 +34,8 @@ impl Reach {
     /// Returns whether the node reports too few arbiters from now on.
     ///
     /// When an arbiter fails or returns, the partitions notice that at different times. The vote must not move just for that
-    /// reason, so a change that could move it is delayed: a loss in the chosen partition, and a gain in any other.
+    /// reason, so a change that could move it is delayed: a gain in a partition that the arbiters have refused, and a loss in any other.
+    /// A partition that is still waiting for their decision reports a gain at once, or they would decide on outdated information.
     pub(in crate::client) fn update(
         &mut self,
         servers: &Servers,
@@ -47,8 +48,8 @@ impl Reach {
         }
         let reported = turn.local.lacks_servers;
         let actual = self.is_unserved && reaches_too_few(servers, quorum, turn);
-        let is_chosen = (0..servers.len()).any(|server| turn.is_backed_by(server));
-        let could_move_vote = self.is_unserved && actual != reported && actual == is_chosen;
+        let could_move_vote =
+            self.is_unserved && actual != reported && actual != is_refused(servers, turn);
         if !could_move_vote || turn.timers.is_expired(Timer::Reach, turn.now) {
             turn.timers.stop(Timer::Reach);
             return actual;
@@ -60,10 +61,23 @@ impl Reach {
     }
 }
 
-/// Whether the ring needs the vote, and no majority of several arbiters answers.
+/// Whether a connected arbiter has refused this ring, and none has chosen it.
+fn is_refused(servers: &Servers, turn: &Turn<'_>) -> bool {
+    let is_chosen = (0..servers.len()).any(|server| turn.is_backed_by(server));
+    !is_chosen
+        && servers
+            .iter()
+            .any(|link| link.is_running() && link.is_against())
+}
+
+/// Whether the ring needs the vote, and the node reaches no majority of several arbiters.
+///
+/// If all arbiters are late, the node's own path has probably stalled. It then relies on its leases, as it would with a single arbiter.
 fn reaches_too_few(servers: &Servers, quorum: &Quorum, turn: &Turn<'_>) -> bool {
     let (answering, all) = quorum.tally(|server| is_answering(servers, server, turn));
-    all > 1 && answering <= all / 2 && turn.local.needs_device()
+    let (connected, _) = quorum.tally(|server| servers[server].session().is_some());
+    let reached = if answering == 0 { connected } else { answering };
+    all > 1 && reached <= all / 2 && turn.local.needs_device()
 }
 
 /// Whether an arbiter is connected and has not missed an echo. Its lease would end only after the others have decided.
