@@ -108,10 +108,11 @@ pub async fn daemon(
             };
             let ended = start.run(&mut corosync, prepared.snapshot).await;
             systemd::stopping();
+            corosync.finish_registration().await;
             match &ended {
                 Ok(Ended::Restarting(vote))
                     if left_vote::store(&options.settings.lock_file, vote) => {}
-                Ok(Ended::Unregistered) => {}
+                Ok(Ended::Unregistered | Ended::RestartingEarly) => {}
                 _ => leave(&mut corosync).await,
             }
             // Keep the lock until the device is unregistered. Another instance may then register its own.
@@ -121,7 +122,9 @@ pub async fn daemon(
         Err(fault) => Err(fault),
     };
     match ended {
-        Ok(Ended::Requested | Ended::Unregistered | Ended::Restarting(_)) => ExitCode::SUCCESS,
+        Ok(
+            Ended::Requested | Ended::Unregistered | Ended::Restarting(_) | Ended::RestartingEarly,
+        ) => ExitCode::SUCCESS,
         Ok(Ended::Failed) => ExitCode::FAILURE,
         Err(fault) => {
             tell(fault.level, &fault.text);

@@ -110,6 +110,8 @@ impl Start<'_> {
         let settings = &self.options.settings;
         let failed = |cause: io::Error| error(format_args!("Can't start {}", Numbered(&cause)));
         let snapshot = wait_for_device(corosync, snapshot, self.readiness).await?;
+        // From here on, a signal does not end the process at once, because exiting during a registration can crash corosync.
+        let signals = Signals::install().map_err(failed)?;
         let registration = corosync
             .register(&settings.votequorum_device_name)
             .await
@@ -183,7 +185,7 @@ impl Start<'_> {
             hooks,
             requests,
             ipc,
-            signals: Signals::install().map_err(failed)?,
+            signals,
             decided_at: clock::now(),
             alarm: Alarm::new().map_err(failed)?,
             watchdog: Watchdog::start(),

@@ -20,7 +20,7 @@ use std::future::Future;
 
 /// Interface to the local corosync.
 ///
-/// Calls to votequorum return within milliseconds. Calls that read the configuration can take half a minute during a membership change, but
+/// Calls to votequorum return within milliseconds, except for the registration at startup. Calls that read the configuration can take half a minute during a membership change, but
 /// never delay the vote.
 pub trait Corosync {
     /// Returns all cmap keys used by the daemon.
@@ -53,7 +53,8 @@ pub trait Corosync {
 
     /// Casts or withholds the vote. The call also tells votequorum that the device is alive.
     ///
-    /// If the call succeeds, votequorum has accepted the poll.
+    /// If the call succeeds, votequorum has accepted the poll. If votequorum has lost the device, the call fails with [`CsError::TRY_AGAIN`]
+    /// until the device has been registered again in the background.
     fn cast(&mut self, poll: Poll) -> impl Future<Output = Result<(), CsError>>;
 
     /// Repeats the last [`cast`](Self::cast) without waiting for its result.
@@ -83,6 +84,11 @@ pub trait Corosync {
 
     /// Returns the next event. Cancel safe.
     fn next_event(&mut self) -> impl Future<Output = Event>;
+
+    /// Waits until corosync has answered any registration that was started in the background. Exiting before that can crash corosync.
+    fn finish_registration(&mut self) -> impl Future<Output = ()> {
+        async {}
+    }
 
     /// Unregisters the device and closes the connections. Returns the errors.
     fn leave(&mut self) -> impl Future<Output = Vec<LeaveFault>>;

@@ -91,6 +91,8 @@ pub(crate) enum Ended {
     Unregistered,
     /// A restart was requested. The next process takes over this vote.
     Restarting(LeftVote),
+    /// A restart was requested during startup. Any vote of the previous process stays in votequorum.
+    RestartingEarly,
     /// A fatal error, which was logged.
     Failed,
 }
@@ -122,7 +124,12 @@ impl<C: Corosync> Hub<'_, C> {
         loop {
             let event = tokio::select! {
                 biased;
-                () = self.signals.received() => return self.handle(Event::Shutdown).await,
+                () = self.signals.received() => {
+                    if self.signals.is_restart {
+                        return Some(Ended::RestartingEarly);
+                    }
+                    return self.handle(Event::Shutdown).await;
+                }
                 event = self.corosync.next_event() => event,
             };
             let is_membership = matches!(event, CorosyncEvent::Membership { .. });

@@ -6,6 +6,7 @@
 mod cmap;
 mod cmap_thread;
 mod group;
+mod registrar;
 mod stalled_ring;
 mod thread;
 mod votequorum;
@@ -20,6 +21,8 @@ use group::GroupClient;
 use libqdevice::base::{Millis, NodeId};
 use libqdevice::client::{CmapSnapshot, VoteFacts};
 use libqdevice::io::clock;
+use libqdevice::io::log::tell;
+use registrar::Registrar;
 use std::ffi::CString;
 use std::time::Duration;
 use thread::{ConnectionThread, JobResult};
@@ -33,6 +36,7 @@ pub struct Library {
     votequorum: ConnectionThread<VotequorumClient>,
     cmap: CmapThread,
     group: ConnectionThread<GroupClient>,
+    registrar: Registrar,
     events: UnboundedReceiver<Event>,
     retries: u32,
     /// Result of the last [`Corosync::cast_again`], until it is read.
@@ -61,6 +65,7 @@ impl Library {
             cmap: CmapThread::start(sender.clone()).map_err(failed(Service::Cmap))?,
             group: ConnectionThread::start("cpg", GroupClient::new(sender))
                 .map_err(failed(Service::Cpg))?,
+            registrar: Registrar::default(),
             events,
             retries,
             repeated_cast: None,
@@ -92,6 +97,31 @@ impl Library {
         drop(self.group.submit(|_| drop(connections)));
         registered?
     }
+
+    /// Takes the result of a call that needs the device. If votequorum lacks the device, starts to register it and asks the caller to try again.
+    ///
+    /// The registration can be lost during a membership change, when votequorum receives one of its own outdated `nodeinfo` messages. The C
+    /// qdevice exits in this case. [C: `message_handler_req_exec_votequorum_nodeinfo` in exec/votequorum.c]
+    async fn keep_registered<T>(&mut self, result: Result<T, CsError>) -> Result<T, CsError> {
+        if !self.registrar.is_pending() {
+            match self.registrar.take_result().await {
+                Some(Ok(())) => {
+                    tell!(Notice, "The quorum device is registered again");
+                    drop(self.votequorum.submit(VotequorumClient::attach_text));
+                }
+                Some(Err(CsError::TRY_AGAIN)) | None => {}
+                Some(Err(error)) => return Err(error),
+            }
+        }
+        match result {
+            // The second error means that only the name of the device is lost.
+            Err(CsError::NOT_EXIST | CsError::INVALID_PARAM) => {
+                self.registrar.start();
+                Err(CsError::TRY_AGAIN)
+            }
+            result => result,
+        }
+    }
 }
 
 impl Corosync for Library {
@@ -112,6 +142,7 @@ impl Corosync for Library {
         .await?;
         let name =
             CString::new(name).map_err(|_| RegisterFault::Register(CsError::INVALID_PARAM))?;
+        self.registrar = Registrar::new(name.clone());
         // corosync says "try again" while another node is registering its device.
         let register = async || self.register_between_rings(name.clone()).await;
         retry(self.retries, register, |error| *error == CsError::TRY_AGAIN)
@@ -140,7 +171,6 @@ impl Corosync for Library {
                 .run(move |client| client.set_master_wins(master_wins))
                 .await?
         };
-        // The call may have to register the device again.
         retry(self.retries, set, |error| *error == CsError::TRY_AGAIN).await
     }
 
@@ -160,9 +190,9 @@ impl Corosync for Library {
     }
 
     async fn devices(&mut self, nodes: Vec<NodeId>) -> Result<Devices, CsError> {
-        self.votequorum
-            .run(move |client| client.devices(&nodes))
-            .await?
+        let read = move |client: &mut VotequorumClient| client.devices(&nodes);
+        let devices = self.votequorum.run(read).await?;
+        self.keep_registered(devices).await
     }
 
     /// Casts or withdraws the vote, and waits until votequorum has confirmed it.
@@ -173,7 +203,8 @@ impl Corosync for Library {
         self.repeated_cast = None;
         let end = clock::now().after(CAST_RETRY_TIME);
         loop {
-            match self.votequorum.run(move |client| client.poll(poll)).await? {
+            let result = self.votequorum.run(move |client| client.poll(poll)).await?;
+            match self.keep_registered(result).await {
                 Err(CsError::TRY_AGAIN) if clock::now() < end => {
                     tokio::time::sleep(CAST_PAUSE).await;
                 }
@@ -188,7 +219,7 @@ impl Corosync for Library {
 
     async fn settle(&mut self) -> Result<(), CsError> {
         match self.repeated_cast.take() {
-            Some(answer) => answer.get().await?,
+            Some(answer) => self.keep_registered(answer.get().await?).await,
             None => Ok(()),
         }
     }
@@ -221,6 +252,17 @@ impl Corosync for Library {
             .unwrap_or(Event::Lost(Service::Votequorum))
     }
 
+    async fn finish_registration(&mut self) {
+        if self.registrar.is_pending() {
+            tell!(
+                Notice,
+                "Waiting for corosync to finish registering the quorum device"
+            );
+            // The daemon is exiting, so it has no use for the result.
+            let _ = timeout(LAST_REGISTRATION_WAIT, self.registrar.take_result()).await;
+        }
+    }
+
     async fn leave(&mut self) -> Vec<LeaveFault> {
         let left = self.votequorum.run(VotequorumClient::leave).await;
         left.unwrap_or_else(|error| vec![LeaveFault::Finalize(error)])
@@ -232,6 +274,9 @@ impl Corosync for Library {
 /// After this time, the synchronisation is past the phase in which a registration can crash corosync. Waiting longer could stall the ring
 /// for `sync_timeout`, because it is waiting for another node's device, and that device's arbiter may be waiting for this daemon.
 const SYNCHRONISATION_WAIT: Duration = Duration::from_secs(2);
+
+/// Maximum time that an exiting daemon waits for a registration. systemd kills the daemon after 90 s.
+const LAST_REGISTRATION_WAIT: Duration = Duration::from_secs(60);
 
 /// How long a poll is retried while corosync is busy. After this time the poll fails, so that the node checks its leases before trying again.
 const CAST_RETRY_TIME: Millis = Millis(50);

@@ -1,3 +1,4 @@
+use super::registrar::register;
 use super::stalled_ring::{RingProgress, Step, may_unregister};
 use super::thread::Connection;
 use crate::corosync::ffi::{ConnectFault, Info, NamelessDevice, Votequorum};
@@ -10,7 +11,7 @@ use libqdevice::io::clock;
 use libqdevice::io::log::tell;
 use libqdevice::vote::WaitForAll;
 use std::collections::BTreeSet;
-use std::ffi::{CStr, CString};
+use std::ffi::CString;
 use std::os::fd::BorrowedFd;
 use tokio::sync::mpsc::UnboundedSender;
 
@@ -122,6 +123,7 @@ impl VotequorumClient {
         Ok(info.flags & Info::DEVICE_REGISTERED != 0)
     }
 
+    /// Registers the device, which takes as long as the ring lacks its token. Only a starting daemon may wait for that.
     pub(super) fn register(&mut self, name: CString) -> Result<(), CsError> {
         register(self.connected()?, &name)?;
         self.name = name;
@@ -161,9 +163,13 @@ impl VotequorumClient {
             MasterWins::Off | MasterWins::Model => 0,
             MasterWins::On => 1,
         };
-        self.call_as_device(|connection, name| connection.master_wins(name, allow))?;
         self.master_wins = master_wins;
-        Ok(())
+        let name = self.name.clone();
+        match self.connected()?.master_wins(&name, allow) {
+            // A new registration starts without the flag, and each poll sets it.
+            Err(CsError::NOT_EXIST) => Ok(()),
+            result => result,
+        }
     }
 
     pub(super) fn vote_facts(&mut self, nodes: &[NodeId]) -> VoteFacts {
@@ -190,11 +196,11 @@ impl VotequorumClient {
 
     /// Reads the state of the quorum device on each of `nodes`.
     ///
-    /// Also registers this node's device again if votequorum has lost the registration. A [poll](Self::poll) normally does that, but a joining
-    /// node does not poll.
+    /// Fails with [`CsError::NOT_EXIST`] if this node's device must be registered again. A [poll](Self::poll) normally detects that, but a
+    /// joining node does not poll.
     pub(super) fn devices(&mut self, nodes: &[NodeId]) -> Result<Devices, CsError> {
         if !self.progress.is_unregistered() && !self.is_registered()? {
-            self.register(self.name.clone())?;
+            return Err(CsError::NOT_EXIST);
         }
         let connection = self.connected()?;
         let mut devices = Devices::default();
@@ -211,6 +217,8 @@ impl VotequorumClient {
     }
 
     /// Casts or withdraws the vote. If corosync [cannot complete its rings](super::stalled_ring), the device may be unregistered instead.
+    ///
+    /// Fails with [`CsError::NOT_EXIST`] if the device must be registered again.
     pub(super) fn poll(&mut self, poll: Poll) -> Result<(), CsError> {
         match self.progress.step_for(poll) {
             Step::Poll => {
@@ -223,28 +231,24 @@ impl VotequorumClient {
             // An old message of votequorum can restore the registration and its vote at any time.
             Step::StayOut(result) => self.unregister().and(result),
             Step::RegisterFirst => {
-                self.register(self.name.clone())?;
                 self.progress.on_registered();
-                self.attach_text();
-                tell!(Notice, "The quorum device is registered again");
-                // Registering may have had to wait for the token, so ask the node to check its leases again before it polls.
-                Err(CsError::TRY_AGAIN)
+                Err(CsError::NOT_EXIST)
             }
         }
     }
 
-    /// Handles stalled rings by unregistering the device, provided that doing so is harmless. Returns the poll result to report to the node.
+    /// Handles stalled rings by unregistering the device, if that is harmless and sbd needs it. Returns the poll result to report to the node.
     fn on_stall(&mut self, poll: Poll, result: Result<(), CsError>) -> Result<(), CsError> {
-        let unregisters = may_unregister(&self.connected()?.info(NodeId(0))?, poll);
+        let is_excluded = may_unregister(&self.connected()?.info(NodeId(0))?, poll);
         // After an accepted poll, a ring of several nodes may only be waiting for a dead daemon.
-        if (unregisters || result == Err(CsError::MESSAGE_ERROR)) && self.progress.take_warning() {
+        if (is_excluded || result == Err(CsError::MESSAGE_ERROR)) && self.progress.take_warning() {
             tell!(
                 Warning,
                 "corosync cannot complete a new membership, probably because this node reaches only part of the cluster. \
                  Fix: repair the network between the nodes (corosync-cfgtool -s shows the links)"
             );
         }
-        if !unregisters {
+        if !is_excluded {
             return result;
         }
         self.unregister()?;
@@ -259,13 +263,12 @@ impl VotequorumClient {
     /// Sends a poll to votequorum. If "master wins" is enabled, the flag is set again before each poll, because a delayed votequorum message
     /// can clear it.
     fn send_poll(&mut self, poll: Poll) -> Result<(), CsError> {
-        let master_wins = self.master_wins;
-        self.call_as_device(|connection, name| {
-            if master_wins == MasterWins::On {
-                connection.master_wins(name, 1)?;
-            }
-            connection.poll(name, poll.vote.into(), poll.ring)
-        })?;
+        let (name, master_wins) = (self.name.clone(), self.master_wins);
+        let connection = self.connected()?;
+        if master_wins == MasterWins::On {
+            connection.master_wins(&name, 1)?;
+        }
+        connection.poll(&name, poll.vote.into(), poll.ring)?;
         if self.polled_ring.replace(poll.ring) != Some(poll.ring) {
             self.wake_token();
         }
@@ -285,34 +288,13 @@ impl VotequorumClient {
         }
     }
 
-    /// Runs `call`, which requires a registered device. If votequorum has lost the registration, registers the device again and retries the call.
-    ///
-    /// The registration can be lost during a membership change, when votequorum receives one of its own outdated `nodeinfo` messages. The C
-    /// qdevice exits in this case. [C: `message_handler_req_exec_votequorum_nodeinfo` in exec/votequorum.c]
-    fn call_as_device(
-        &mut self,
-        call: impl Fn(&mut Votequorum, &CStr) -> Result<(), CsError>,
-    ) -> Result<(), CsError> {
-        let name = self.name.clone();
-        let connection = self.connected()?;
-        match call(connection, &name) {
-            Err(CsError::NOT_EXIST) => {
-                register(connection, &name)?;
-                let result = call(connection, &name);
-                self.attach_text();
-                result
-            }
-            result => result,
-        }
-    }
-
     pub(super) fn set_text(&mut self, text: String) {
         self.text = text;
         self.attach_text();
     }
 
     /// Sends the device's status text to votequorum. This must be repeated after each registration, because unregistering discards the text.
-    fn attach_text(&mut self) {
+    pub(super) fn attach_text(&mut self) {
         let text = self.text.clone();
         if let Err(error) = self.connected().and_then(|it| it.set_text(&text)) {
             tracing::debug!("votequorum_set_qdevice_extra_info: {error}");
@@ -326,7 +308,7 @@ impl VotequorumClient {
         };
         let untracked = connection.untrack().map_err(LeaveFault::Untrack);
         let unregistered = match connection.unregister(&self.name) {
-            Err(CsError::NOT_EXIST) if self.progress.is_unregistered() => Ok(()),
+            Err(CsError::NOT_EXIST) => Ok(()),
             result => result.map_err(LeaveFault::Unregister),
         };
         let finalized = connection.finalize().map_err(LeaveFault::Finalize);
@@ -343,18 +325,5 @@ impl VotequorumClient {
     fn report(&self, event: Event) {
         // The receiver is dropped at shutdown.
         let _ = self.events.send(event);
-    }
-}
-
-/// Registers the device, first removing a nameless device if votequorum has one.
-///
-/// A registration during a membership change can leave a nameless device behind. Unless that device is removed, votequorum rejects every other
-/// device until corosync restarts. [C: `message_handler_req_exec_votequorum_qdevice_reg` in exec/votequorum.c]
-fn register(connection: &mut Votequorum, name: &CStr) -> Result<(), CsError> {
-    match connection.register(name) {
-        Err(CsError::EXIST) if NamelessDevice::Unregister.send().is_ok() => {
-            connection.register(name)
-        }
-        result => result,
     }
 }
