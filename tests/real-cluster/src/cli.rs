@@ -12,7 +12,7 @@ use real_cluster::report::Tally;
 use real_cluster::runner::{self, Plan};
 use real_cluster::scenario::{self, RandomRun, Scenario};
 use real_cluster::suite::Suite;
-use real_cluster::{demo, fake_server, idle, interrupt, namespaces, run_folder, watcher};
+use real_cluster::{demo, fake_server, idle, interrupt, messages, namespaces, run_folder, watcher};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
@@ -122,7 +122,7 @@ fn command() -> Command {
 }
 
 /// Returns the commands that the tests run inside their hosts.
-fn host_commands() -> [Command; 5] {
+fn host_commands() -> [Command; 6] {
     [
         Command::new("scripted-device")
             .hide(true)
@@ -147,6 +147,10 @@ fn host_commands() -> [Command; 5] {
                     .required(true)
                     .value_parser(value_parser!(u64)),
             ),
+        Command::new("send")
+            .hide(true)
+            .about("Sends messages to a process group, and prints when they are delivered")
+            .arg(Arg::new("group").required(true)),
         Command::new("write")
             .hide(true)
             .about("Runs the test service of Pacemaker")
@@ -245,6 +249,9 @@ fn run(words: &ArgMatches) -> Result<ExitCode> {
         Some(("watch", words)) => {
             let millis = words.get_one("millis").context("no interval")?;
             watcher::watch(Duration::from_millis(*millis))?;
+        }
+        Some(("send", words)) => {
+            messages::send(words.get_one::<String>("group").context("no group")?)?;
         }
         Some(("write", words)) => {
             writes::write(words.get_one::<PathBuf>("file").context("no file")?)?;

@@ -18,6 +18,7 @@
 //! conf        corosync.conf of a cluster
 //! votes       quorum status of the nodes over time
 //! overlap     finds times at which two partitions were quorate
+//! messages    measures when corosync delivers messages
 //! keys        certificate databases for the hosts
 //! bus         a system bus on a host, and a monitor for its signals
 //! reports     checks the output of our tools
@@ -52,6 +53,7 @@ pub mod host;
 pub mod idle;
 pub mod interrupt;
 pub mod keys;
+pub mod messages;
 pub mod model_comparison;
 pub mod namespaces;
 pub mod network;

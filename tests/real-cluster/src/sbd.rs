@@ -35,6 +35,17 @@ pub fn install(cluster: &Cluster) -> Result<()> {
     Ok(())
 }
 
+/// Starts a process on every node that our daemon takes for diskless sbd. Unlike [`install`], this downloads nothing.
+pub fn imitate_diskless(cluster: &Cluster) -> Result<Vec<Daemon>> {
+    let mut processes = Vec::new();
+    for id in cluster.ids() {
+        let host = cluster.node(id)?.host();
+        let script = "echo $$ >/run/sbd.pid; exec -a 'sbd: inquisitor' sleep infinity";
+        processes.push(Daemon::start(host, Path::new("bash"), &["-c", script])?);
+    }
+    Ok(processes)
+}
+
 /// Downloads the package once for all clusters of a run. Returns the directory with its files.
 fn unpack(run: &Path) -> Result<PathBuf> {
     static TURN: Mutex<()> = Mutex::new(());
@@ -123,6 +134,12 @@ impl<'a> Sbd<'a> {
         })
     }
 
+    /// Returns the process that keeps sbd running until it is dropped.
+    #[must_use]
+    pub fn into_holder(self) -> Daemon {
+        self.holder
+    }
+
     pub fn wait_for_log(&self, text: &str) -> Result<()> {
         interrupt::until(text, EVENT_TIMEOUT, || {
             Ok(self.host.read(LOG)?.contains(text).then_some(()))
@@ -151,12 +168,14 @@ impl<'a> Sbd<'a> {
             !children(self.inquisitor, "sbd: watcher: Cluster")?.is_empty(),
             "sbd on {name} has ended"
         );
-        ensure!(
-            !self.host.read(LOG)?.contains("Would have fenced"),
-            "sbd would have reset {name}"
-        );
+        ensure!(!would_have_reset(self.host)?, "sbd would have reset {name}");
         Ok(())
     }
+}
+
+/// Returns whether sbd has logged that it would reset this host.
+pub fn would_have_reset(host: &Host) -> Result<bool> {
+    Ok(host.read(LOG)?.contains("Would have fenced"))
 }
 
 /// Returns the children of a process whose command line begins with this text.

@@ -17,5 +17,5 @@ mount --rbind "$dev" /dev
 [ ! -e /proc/sysrq-trigger ] || mount --bind /dev/null /proc/sysrq-trigger
 mount --bind -o ro /proc/sys /proc/sys
 rights=-sys_boot,-sys_admin,-sys_nice,-sys_rawio
-export SBD_PACEMAKER=no SBD_SYNC_RESOURCE_STARTUP=no SBD_MOVE_TO_ROOT_CGROUP=no
+export SBD_PACEMAKER="${SBD_PACEMAKER:-no}" SBD_SYNC_RESOURCE_STARTUP=no SBD_MOVE_TO_ROOT_CGROUP=no
 exec setpriv --bounding-set $rights --inh-caps $rights /run/sbd/usr/sbin/sbd -ZZ -R -w /dev/null "$@"

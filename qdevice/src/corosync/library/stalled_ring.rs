@@ -4,6 +4,9 @@
 //! yet applications only learn of a lost quorum when a ring completes. Without a registered device, votequorum does not wait, so a ring has
 //! a chance to complete. See "A broken link stalls every ring" in docs/design/upstream-defects.md.
 //!
+//! The daemon only does this beside diskless SBD, where the other nodes must not resume before this node knows that it has lost quorum.
+//! Elsewhere it would prolong their wait, because an unregistered node confirms no NACK until one of its rings completes.
+//!
 //! Unregistering has the same effect as a withdrawal, so this module can never cause a vote to be cast.
 
 use crate::corosync::ffi::Info;

@@ -7,8 +7,8 @@ use crate::corosync::{
 };
 use libqdevice::base::{NodeId, NodeState, RingId};
 use libqdevice::client::{NodeVotes, RunningVotes, VoteFacts};
-use libqdevice::io::clock;
 use libqdevice::io::log::tell;
+use libqdevice::io::{clock, sbd};
 use libqdevice::vote::WaitForAll;
 use std::collections::BTreeSet;
 use std::ffi::CString;
@@ -248,7 +248,7 @@ impl VotequorumClient {
                  Fix: repair the network between the nodes (corosync-cfgtool -s shows the links)"
             );
         }
-        if !is_excluded {
+        if !is_excluded || !sbd::runs_without_disk() {
             return result;
         }
         self.unregister()?;

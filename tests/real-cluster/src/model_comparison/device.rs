@@ -25,7 +25,7 @@ const SHOW: &str = "show";
 
 /// Reply of the device to every line.
 #[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
-pub(super) struct Reply {
+pub(crate) struct Reply {
     /// [`Shown`] as text.
     pub(super) shown: String,
     /// Members of each ring that has begun in this step.
@@ -36,14 +36,14 @@ pub(super) struct Reply {
 
 /// The running device, as the test program sees it. Dropping it kills the process.
 #[derive(Debug)]
-pub(super) struct Device {
+pub(crate) struct Device {
     child: Process,
     replies: BufReader<ChildStdout>,
 }
 
 impl Device {
     /// Starts the device. It replies once corosync accepts connections.
-    pub(super) fn start(helper: &Path, host: &Host) -> Result<Self> {
+    pub(crate) fn start(helper: &Path, host: &Host) -> Result<Self> {
         let mut command = host.command(helper);
         command.arg("scripted-device");
         command.stdin(Stdio::piped()).stdout(Stdio::piped());
@@ -67,7 +67,7 @@ impl Device {
         self.ask(SHOW)
     }
 
-    pub(super) fn call(&mut self, call: Call) -> Result<Reply> {
+    pub(crate) fn call(&mut self, call: Call) -> Result<Reply> {
         self.ask(&serde_json::to_string(&call)?)
     }
 

@@ -8,36 +8,41 @@ use crate::clock::Moment;
 use crate::cluster::{Cluster, EVENT_TIMEOUT};
 use crate::conf::{Conf, Device, Transport};
 use crate::interrupt;
-use crate::quorum_status::{Flag, QuorumStatus};
+use crate::messages::{PROXMOX_WATCHDOG, Senders};
+use crate::quorum_status::Flag;
+use crate::sbd;
 use anyhow::{Result, ensure};
 use libqdevice::base::Algorithm;
 use std::time::Duration;
 
 pub(super) fn scenarios() -> Vec<Scenario> {
-    let mut scenarios = Vec::new();
+    let mut scenarios = vec![
+        Scenario::new(
+            "broken-link-eight",
+            "default times: two of eight nodes lose each other; the majority delivers messages before Proxmox VE would reset it",
+            only_ours(majority_resumes),
+        )
+        .by_name_only(),
+    ];
     for transport in Transport::ALL {
         scenarios.push(Scenario::new(
             format!("broken-link-{transport}"),
-            "two of four nodes lose each other; corosync stops waiting for the device of the excluded one, which later rejoins",
+            "two of four nodes lose each other; beside diskless sbd, corosync stops waiting for the device of the excluded one, which later rejoins",
             only_ours(move |stage| device_leaves_and_returns(stage, transport)),
         ));
         for fault in faults() {
-            for (setup, start) in [
-                ("device", Cluster::boot as Start),
-                ("plain", start_without_device),
-            ] {
-                let peers: Vec<String> = fault.peers.iter().map(u32::to_string).collect();
-                let name = format!(
-                    "benchmark-link-{setup}-{transport}-{}-n{}-n{}",
-                    fault.nodes,
-                    fault.node,
-                    peers.join("n")
-                );
+            let peers: Vec<String> = fault.peers.iter().map(u32::to_string).collect();
+            let link = format!("n{}-n{}", fault.node, peers.join("n"));
+            let name = format!("benchmark-link-{transport}-{link}-of{}", fault.nodes);
+            let about = "default times: a node loses some of its peers; measures for 70 s when the majority delivers messages";
+            let play = |start: Start| {
                 let fault = fault.clone();
-                let about = "default times: a node loses some of its peers; measures for 100 s when each side learns the result";
-                let play = move |stage: &Stage<'_>| measure(stage, transport, &fault, start);
-                scenarios.push(Scenario::new(name, about, play).by_name_only());
-            }
+                move |stage: &Stage<'_>| measure(stage, transport, &fault, start)
+            };
+            let with_device = Scenario::new(&name, about, play(Cluster::boot));
+            let plain = only_ours(play(start_without_device));
+            let plain = Scenario::new(format!("{name}-plain"), about, plain);
+            scenarios.extend([with_device, plain].map(Scenario::by_name_only));
         }
     }
     scenarios
@@ -53,9 +58,14 @@ struct Fault {
     peers: Vec<u32>,
 }
 
-/// Returns every single link of three and four nodes, and every node of two sites that loses the other site.
+/// Returns one link of six and of eight nodes, every link of three and of four, and every node of two sites that loses the other site.
 fn faults() -> Vec<Fault> {
-    let mut faults = Vec::new();
+    let between_two_and_three = |nodes| Fault {
+        nodes,
+        node: 2,
+        peers: vec![3],
+    };
+    let mut faults = Vec::from([6, 8].map(between_two_and_three));
     for nodes in [3, 4] {
         for node in 1..=nodes {
             let mut choices: Vec<Vec<u32>> = (node + 1..=nodes).map(|peer| vec![peer]).collect();
@@ -78,7 +88,7 @@ fn start_without_device(cluster: &mut Cluster) -> Result<()> {
 }
 
 /// Duration of a measurement. An event that has not occurred by then is reported with this time.
-const WATCHED: Duration = Duration::from_secs(100);
+const WATCHED: Duration = Duration::from_secs(70);
 
 fn measure(
     stage: &Stage<'_>,
@@ -94,26 +104,48 @@ fn measure(
     stage.with_cluster_tolerating(Duration::MAX, conf, |cluster, outcome| {
         cluster.watch_rarely()?;
         start(cluster)?;
+        let senders = Senders::start(cluster)?;
         let cut = split(cluster, &[fault.node], &fault.peers)?;
         interrupt::pause(WATCHED)?;
-        let resumed = time_until(cluster, cut, |status| {
-            status.in_service() && status.members.len() < fault.nodes as usize
-        });
-        let learnt = time_until(cluster, cut, |status| !status.notified);
-        outcome.add("one side resumes", resumed);
-        outcome.add("one side loses quorum", learnt);
-        outcome.add("both claim quorum", learnt.saturating_sub(resumed));
+        let delay = |event: Option<Moment>| event.map_or(WATCHED, |at| at.since(cut));
+        outcome.add("majority resumes", delay(senders.resumed(cluster, cut)?));
+        let pause = senders.longest_pause_of_majority(cluster, cut)?;
+        outcome.add("its longest pause", pause.min(WATCHED));
+        outcome.add("a node loses quorum", delay(first_loss(cluster, cut)));
         Ok(())
     })
 }
 
-/// Returns the time from the cut until a condition first held on any node.
-fn time_until(cluster: &Cluster, cut: Moment, holds: impl Fn(&QuorumStatus) -> bool) -> Duration {
-    let entries = cluster.votes().entries();
-    let first = entries
-        .iter()
-        .find(|entry| entry.at > cut && entry.quorum_status.as_ref().is_some_and(&holds));
-    first.map_or(WATCHED, |entry| entry.at.since(cut))
+/// Returns when the applications on any node first learnt that it had lost quorum.
+fn first_loss(cluster: &Cluster, since: Moment) -> Option<Moment> {
+    let mut entries = cluster.votes().entries().into_iter();
+    let first = entries.find(|entry| {
+        entry.at > since && entry.quorum_status.as_ref().is_some_and(|it| !it.notified)
+    });
+    first.map(|entry| entry.at)
+}
+
+fn majority_resumes(stage: &Stage<'_>) -> Result<Outcome> {
+    let conf = Conf {
+        transport: Transport::Knet,
+        ..Conf::with_default_times(8)
+    };
+    stage.with_cluster(conf, |cluster, outcome| {
+        cluster.watch_rarely()?;
+        cluster.boot()?;
+        let senders = Senders::start(cluster)?;
+        let cut = split(cluster, &[2], &[3])?;
+        // The excluded node may claim quorum until the link is repaired: see docs/design/split-brain.md.
+        cluster.votes().excuse_claims(PROXMOX_WATCHDOG * 2);
+        interrupt::pause(PROXMOX_WATCHDOG)?;
+        let pause = senders.longest_pause_of_majority(cluster, cut)?;
+        outcome.add("longest pause", pause);
+        ensure!(
+            pause < PROXMOX_WATCHDOG,
+            "Proxmox VE would have reset the majority"
+        );
+        Ok(())
+    })
 }
 
 fn device_leaves_and_returns(stage: &Stage<'_>, transport: Transport) -> Result<Outcome> {
@@ -123,6 +155,7 @@ fn device_leaves_and_returns(stage: &Stage<'_>, transport: Transport) -> Result<
     };
     stage.with_cluster(conf, |cluster, outcome| {
         cluster.boot()?;
+        let _sbd = sbd::imitate_diskless(cluster)?;
         let cut = split(cluster, &[2], &[3])?;
         let (excluded, status) =
             interrupt::until("a node without its device", EVENT_TIMEOUT, || {

@@ -23,6 +23,7 @@ pub mod comparison;
 mod copied_arbiter;
 mod cures;
 mod device_section;
+mod diskless_sbd;
 mod doctor;
 mod expected_votes;
 mod failure;
@@ -38,10 +39,12 @@ mod lease;
 mod lone_boot;
 mod long_sync;
 mod long_waits;
+mod lost_registration;
 mod marker;
 mod moved_arbiter;
 mod no_arbiter;
 mod one_fault;
+mod one_of_four;
 mod one_way;
 mod other_server;
 mod overlapping;
@@ -149,6 +152,8 @@ pub fn all() -> Vec<Scenario> {
         cold_start::scenarios(),
         one_way::scenarios(),
         broken_links::scenarios(),
+        lost_registration::scenarios(),
+        one_of_four::scenarios(),
         alarms::scenarios(),
         partial_reach::scenarios(),
         bouncing::scenarios(),
@@ -162,6 +167,7 @@ pub fn all() -> Vec<Scenario> {
         released_commands::scenarios(),
         copied_arbiter::scenarios(),
         beside_sbd::scenarios(),
+        diskless_sbd::scenarios(),
         first_vote::scenarios(),
         long_sync::scenarios(),
         long_waits::scenarios(),

@@ -1,6 +1,7 @@
 //! Tests with Pacemaker and fencing. They judge by the service, which must never run on two nodes.
 
-use super::{Outcome, Scenario, Stage};
+use super::{Outcome, Scenario, Stage, only_ours};
+use crate::arbiters::Arbiters;
 use crate::clock::Moment;
 use crate::cluster::{Cluster, EVENT_TIMEOUT, Place};
 use crate::conf::{Conf, Device, Heuristics};
@@ -34,7 +35,13 @@ pub(super) fn scenarios() -> Vec<Scenario> {
             shutdown,
         ),
     ];
-    scenarios.map(Scenario::with_pacemaker).into()
+    let stalled = Scenario::new(
+        "pacemaker-stalled-arbiters",
+        "with prefer-active and three arbiters, node 2 keeps its service in a split although its paths to them stall",
+        only_ours(split_with_stall),
+    );
+    let all = scenarios.into_iter().chain([stalled.by_name_only()]);
+    all.map(Scenario::with_pacemaker).collect()
 }
 
 /// Time for which the service must run at the end of a scenario.
@@ -55,16 +62,17 @@ fn install_prefer_active(host: &Host) -> Result<()> {
     host.succeed("chmod", &["+x", PREFER_ACTIVE]).map(|_| ())
 }
 
-/// Starts a cluster with the service on node 2, which would lose a tie. Then turns on the heuristics by a reload.
+/// Starts the nodes with the service on node 2, which would lose a tie. Then turns on the heuristics by a reload.
 fn start_with_heuristics(cluster: &mut Cluster) -> Result<Service<'_>> {
     let mut service = Service::prepare(cluster, Resource::on(2))?;
-    service.cluster().boot()?;
+    service.cluster().start_cluster()?;
+    service.cluster().wait_for_all_votes()?;
     service.start()?;
     let cluster = service.cluster();
     for id in cluster.ids() {
         install_prefer_active(cluster.node(id)?.host())?;
     }
-    let mut conf = conf();
+    let mut conf = cluster.conf().clone();
     conf.device.heuristics = Some(Heuristics {
         mode: "sync",
         timeout: Duration::from_secs(9),
@@ -80,6 +88,7 @@ fn start_with_heuristics(cluster: &mut Cluster) -> Result<Service<'_>> {
 
 fn split(stage: &Stage<'_>) -> Result<Outcome> {
     stage.with_cluster(conf(), |cluster, outcome| {
+        cluster.start_qnetd(&[])?;
         let mut service = start_with_heuristics(cluster)?;
         if stage.pairing.qdevice == Side::Ours {
             let forecast = service
@@ -93,18 +102,48 @@ fn split(stage: &Stage<'_>) -> Result<Outcome> {
         let began = service
             .cluster()
             .cut(&[Place::Node(1)], &[Place::Node(2)])?;
-        service.until("fencing", |service| Ok(!service.fenced().is_empty()))?;
-        outcome.add("fenced", Moment::now().since(began));
-        service.settle(STABLE)?;
-        let gaps = service.writes()?.gaps(began);
-        ensure!(service.running() == [2], "the active node was fenced");
-        ensure!(gaps.is_empty(), "the service stopped for {gaps:?}");
-        Ok(())
+        expect_node_two_wins(&mut service, began, outcome)
     })
+}
+
+fn split_with_stall(stage: &Stage<'_>) -> Result<Outcome> {
+    let mut conf = Conf::with_default_times(2);
+    conf.device.host = Arbiters::host_names(3);
+    stage.with_cluster(conf, |cluster, outcome| {
+        let arbiters = Arbiters::start(cluster, 3)?;
+        let mut service = start_with_heuristics(cluster)?;
+        let began = service
+            .cluster()
+            .cut(&[Place::Node(1)], &[Place::Node(2)])?;
+        service.pause_until(began + Duration::from_secs(3))?;
+        for index in 0..arbiters.count() {
+            arbiters.cut(service.cluster(), 2, index)?;
+        }
+        service.pause_until(began + Duration::from_millis(7_500))?;
+        // Node 1 still drops the packets of node 2, so the split remains.
+        service.cluster().reconnect(Place::Qnetd)?;
+        service.cluster().reconnect(Place::Node(2))?;
+        expect_node_two_wins(&mut service, began, outcome)
+    })
+}
+
+fn expect_node_two_wins(
+    service: &mut Service<'_>,
+    split_at: Moment,
+    outcome: &mut Outcome,
+) -> Result<()> {
+    service.until("fencing", |service| Ok(!service.fenced().is_empty()))?;
+    outcome.add("fenced", Moment::now().since(split_at));
+    service.settle(STABLE)?;
+    let gaps = service.writes()?.gaps(split_at);
+    ensure!(service.running() == [2], "the active node was fenced");
+    ensure!(gaps.is_empty(), "the service stopped for {gaps:?}");
+    Ok(())
 }
 
 fn failover(stage: &Stage<'_>) -> Result<Outcome> {
     stage.with_cluster(conf(), |cluster, outcome| {
+        cluster.start_qnetd(&[])?;
         let mut service = start_with_heuristics(cluster)?;
         let began = Moment::now();
         service.switch_off(2)?;
