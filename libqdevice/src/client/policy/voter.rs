@@ -67,14 +67,15 @@ impl Voter {
 
     pub(in crate::client) fn on_membership(&mut self, turn: &Turn<'_>) {
         let local = turn.local;
-        self.wait_ends_at = if turn.guard.polls().last().is_none() {
-            // corosync does not wait for a daemon that has never polled.
+        // corosync does not wait for a daemon that has never polled.
+        let is_awaited = turn.guard.polls().last().is_some();
+        // With `wait_for_all`, a ring without the vote may not survive the next failure. Its members would lose quorum for an instant, or
+        // take over the wait of a new member, and then need all nodes.
+        let may_form = local.membership.running.wait_for_all == WaitForAll::No;
+        self.wait_ends_at = if !is_awaited || !may_form {
             None
         } else if local.needs_no_decision() {
-            // A member that waits for all nodes also waits for the vote. If the ring formed without it, that wait could spread to
-            // the members that serve, and outlast the next failure.
-            let may_form = local.membership.running.wait_for_all == WaitForAll::No;
-            may_form.then(|| turn.now.after(COMPLETE_RING_WAIT))
+            Some(turn.now.after(COMPLETE_RING_WAIT))
         } else if local.is_surely_quorate() && !self.has_diskless_sbd {
             // Diskless SBD does not reset an absent node that still claims quorum, so its peers wait for as long as the servers do.
             let since = self.majority_waits_since.get_or_insert(turn.now);

@@ -43,14 +43,21 @@ fn assert_waits(bench: &mut Bench, ring: RingId, millis: u64) {
 #[test]
 fn wait_covers_lease_and_lasts_at_least_4_s() {
     for (ring_time, wait) in [(5_060, 6_940), (9_460, 4_000), (15_180, 4_000)] {
-        for wait_for_all in [WaitForAll::No, WaitForAll::Yes] {
-            let mut bench = one_of_four(ring_time, wait_for_all);
-            bench.membership(OTHER_RING, &[1, 2, 3]);
-            assert_waits(&mut bench, OTHER_RING, wait);
-            bench.receive(vote_info(2, Vote::Ack, OTHER_RING));
-            assert_eq!(bench.cast(), [(OTHER_RING, true)]);
-        }
+        let mut bench = one_of_four(ring_time, WaitForAll::No);
+        bench.membership(OTHER_RING, &[1, 2, 3]);
+        assert_waits(&mut bench, OTHER_RING, wait);
+        bench.receive(vote_info(2, Vote::Ack, OTHER_RING));
+        assert_eq!(bench.cast(), [(OTHER_RING, true)]);
     }
+}
+
+/// If node 3 had died meanwhile, nodes 1 and 2 would begin their ring without the vote, and then wait for all nodes.
+#[test]
+fn majority_keeps_its_vote_with_wait_for_all() {
+    let mut bench = one_of_four(9_460, WaitForAll::Yes);
+    bench.membership(OTHER_RING, &[1, 2, 3]);
+    bench.wait_with_server(25_000);
+    assert_eq!(bench.cast(), []);
 }
 
 #[test]
