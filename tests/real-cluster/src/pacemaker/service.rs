@@ -154,6 +154,11 @@ impl<'a> Service<'a> {
         Ok(writes)
     }
 
+    /// Returns the time for which the service has run on two nodes at once.
+    pub fn time_with_two_writers(&self) -> Result<Duration> {
+        Ok(Writes::read(&self.shared.join("writes"))?.overlap())
+    }
+
     /// Returns the nodes that were fenced while they ran.
     #[must_use]
     pub const fn fenced(&self) -> &BTreeSet<u32> {

@@ -82,6 +82,14 @@ impl Writes {
             .collect()
     }
 
+    /// Returns the time for which the service ran on two nodes at once.
+    pub(super) fn overlap(&self) -> Duration {
+        let pairs = self.runs.iter().zip(self.runs.iter().skip(1));
+        pairs
+            .map(|(run, next)| run.last.min(next.last).since(next.first))
+            .sum()
+    }
+
     /// Fails if the service ran on two nodes at once.
     pub(super) fn check_one_writer(&self) -> Result<()> {
         for (run, next) in self.runs.iter().zip(self.runs.iter().skip(1)) {

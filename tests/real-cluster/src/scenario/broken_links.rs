@@ -117,7 +117,7 @@ fn measure(
 }
 
 /// Returns when the applications on any node first learnt that it had lost quorum.
-fn first_loss(cluster: &Cluster, since: Moment) -> Option<Moment> {
+pub(super) fn first_loss(cluster: &Cluster, since: Moment) -> Option<Moment> {
     let mut entries = cluster.votes().entries().into_iter();
     let first = entries.find(|entry| {
         entry.at > since && entry.quorum_status.as_ref().is_some_and(|it| !it.notified)

@@ -1,19 +1,23 @@
 //! A broken link in a Pacemaker cluster that fences only with the real sbd, without a disk.
 //!
-//! sbd does not reset a node that still claims quorum, but a running majority assumes that it has.
+//! sbd does not reset a node whose rings are stalled, but a running majority assumes that it has.
 
+use super::broken_links::first_loss;
 use super::partitions::split;
 use super::{Outcome, Scenario, Stage, only_ours};
 use crate::clock::Moment;
 use crate::conf::{Conf, Device, Transport};
+use crate::daemon::Daemon;
+use crate::host::Host;
 use crate::pacemaker::service::{Resource, Service};
 use crate::sbd::{self, Sbd};
-use anyhow::Result;
+use anyhow::{Result, ensure};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 pub(super) fn scenarios() -> Vec<Scenario> {
-    let scenario = |name, about, visibility| {
-        let play = only_ours(move |stage| break_link(stage, visibility));
+    let scenario = |name, about, setup| {
+        let play = only_ours(move |stage| break_link(stage, setup));
         Scenario::new(name, about, play)
             .with_pacemaker()
             .by_name_only()
@@ -22,34 +26,35 @@ pub(super) fn scenarios() -> Vec<Scenario> {
         scenario(
             "sbd-broken-link",
             "the active node of four loses one peer; with diskless sbd, its service never runs twice",
-            Visibility::Found,
+            Setup::OfGuide,
         ),
         scenario(
             "benchmark-sbd-hidden",
-            "the same, but the daemons cannot find sbd and so limit their wait; fails if the service runs twice",
-            Visibility::Hidden,
+            "the same, but the daemons cannot find sbd; measures how long the service runs twice",
+            Setup::HiddenSbd,
+        ),
+        scenario(
+            "benchmark-sbd-policy-stop",
+            "the same with the default no-quorum-policy; measures how long the service runs twice",
+            Setup::PolicyStop,
         ),
     ]
 }
 
-/// Whether our daemon can find sbd.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Visibility {
-    Found,
-    Hidden,
+enum Setup {
+    OfGuide,
+    HiddenSbd,
+    PolicyStop,
 }
 
-/// The watchdog timeout equals the `sync_timeout` of [`Device::default`].
-const SETTINGS: &str = "printf 'SBD_WATCHDOG_TIMEOUT=15\\nSBD_PACEMAKER=yes\\n' >/etc/default/sbd";
+/// The watchdog timeout, which equals the `sync_timeout` of [`Device::default`].
+const WATCHDOG: Duration = Duration::from_secs(15);
 
-/// Replaces the fence device with the assumption that a lost node has reset itself after twice that time.
-const WATCHDOG_FENCING: &str = "crm_attribute --name stonith-watchdog-timeout --update 30
-    cibadmin --delete --xml-text '<primitive id=\"fence\"/>'";
+/// Time in which a majority can resume, fence the excluded node and start the service.
+const WATCHED: Duration = Duration::from_secs(120);
 
-/// Time in which a majority that does not wait would resume, fence the node and start the service.
-const WATCHED: Duration = Duration::from_secs(100);
-
-fn break_link(stage: &Stage<'_>, visibility: Visibility) -> Result<Outcome> {
+fn break_link(stage: &Stage<'_>, setup: Setup) -> Result<Outcome> {
     let conf = Conf {
         device: Device::default(),
         transport: Transport::Knet,
@@ -61,36 +66,79 @@ fn break_link(stage: &Stage<'_>, visibility: Visibility) -> Result<Outcome> {
         let mut service = Service::prepare(cluster, Resource::on(2))?;
         service.cluster().boot()?;
         service.start()?;
-        let cluster = service.cluster();
-        let mut holders = Vec::new();
-        for id in cluster.ids() {
-            let host = cluster.node(id)?.host();
-            host.succeed("sh", &["-c", SETTINGS])?;
-            let sbd = Sbd::start(host)?;
-            sbd.wait_for_log("Node state: online")?;
-            holders.push(sbd.into_holder());
-            if visibility == Visibility::Hidden {
-                host.succeed("rm", &["/run/sbd.pid"])?;
-            }
-        }
-        cluster
-            .node(1)?
-            .host()
-            .succeed("sh", &["-ec", WATCHDOG_FENCING])?;
-        service.settle(Duration::from_secs(5))?;
-
+        let _sbd = fence_with_sbd(&mut service, setup)?;
         let cut = split(service.cluster(), &[2], &[3])?;
-        while Moment::now().since(cut) < WATCHED {
-            service.pause_until(Moment::now() + Duration::from_millis(500))?;
-            for id in service.running() {
-                if sbd::would_have_reset(service.cluster().node(id)?.host())? {
-                    outcome.add(format!("node {id} is reset"), Moment::now().since(cut));
-                    service.switch_off(id)?;
-                }
-            }
+        if setup == Setup::HiddenSbd {
+            service.cluster().votes().excuse_claims(WATCHED * 2);
         }
-        // This fails if the service has run on two nodes at once.
-        outcome.add("no service", service.writes()?.gaps(cut).iter().sum());
+        act_as_watchdogs(&mut service, cut, outcome)?;
+        if let Some(loss) = first_loss(service.cluster(), cut) {
+            outcome.add("a node loses quorum", loss.since(cut));
+        }
+        let twice = service.time_with_two_writers()?;
+        outcome.add("two writers", twice);
+        ensure!(
+            setup != Setup::OfGuide || twice.is_zero(),
+            "the service ran twice for {twice:?}"
+        );
         Ok(())
     })
+}
+
+/// Starts sbd on every node. Replaces the fence device with the assumption that a lost node resets itself.
+fn fence_with_sbd(service: &mut Service<'_>, setup: Setup) -> Result<Vec<Daemon>> {
+    let (cluster, seconds) = (service.cluster(), WATCHDOG.as_secs());
+    let mut holders = Vec::new();
+    for id in cluster.ids() {
+        let host = cluster.node(id)?.host();
+        let settings =
+            format!("echo SBD_WATCHDOG_TIMEOUT={seconds} SBD_PACEMAKER=yes >/etc/default/sbd");
+        host.succeed("sh", &["-c", &settings])?;
+        let sbd = Sbd::start(host)?;
+        sbd.wait_for_log("Node state: online")?;
+        holders.push(sbd.into_holder());
+        if setup == Setup::HiddenSbd {
+            // Pacemaker reads only the number in this file, whereas our daemon reads all of it.
+            host.succeed("sh", &["-c", "echo hidden >>/run/sbd.pid"])?;
+        }
+    }
+    let policy = match setup {
+        Setup::OfGuide | Setup::HiddenSbd => "suicide",
+        Setup::PolicyStop => "stop",
+    };
+    let script = format!(
+        "crm_attribute --name stonith-watchdog-timeout --update {}
+        crm_attribute --name no-quorum-policy --update {policy}
+        cibadmin --delete --xml-text '<primitive id=\"fence\"/>'",
+        seconds * 2
+    );
+    cluster.node(1)?.host().succeed("sh", &["-ec", &script])?;
+    service.settle(Duration::from_secs(5))?;
+    Ok(holders)
+}
+
+/// Switches off each node that has asked for a reset, as late as its watchdog could.
+fn act_as_watchdogs(service: &mut Service<'_>, since: Moment, outcome: &mut Outcome) -> Result<()> {
+    let mut asked_at = BTreeMap::new();
+    while Moment::now().since(since) < WATCHED {
+        service.pause_until(Moment::now() + Duration::from_secs(1))?;
+        for id in service.running() {
+            if !asks_for_reset(service.cluster().node(id)?.host())? {
+                continue;
+            }
+            let asked_at = asked_at.entry(id).or_insert_with(Moment::now);
+            if Moment::now().since(*asked_at) >= WATCHDOG {
+                outcome.add(format!("node {id} is reset"), Moment::now().since(since));
+                service.switch_off(id)?;
+            }
+        }
+    }
+    Ok(())
+}
+
+fn asks_for_reset(host: &Host) -> Result<bool> {
+    let has_panicked = host
+        .read("/var/log/corosync/pacemaker.log")?
+        .contains("(panic_");
+    Ok(has_panicked || sbd::would_have_reset(host)?)
 }
