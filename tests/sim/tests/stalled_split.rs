@@ -97,6 +97,6 @@ fn three_arbiters_decide_like_one_with_lms() {
 }
 
 #[test]
-fn three_arbiters_decide_like_one_without_replies() {
+fn three_decide_like_one_when_replies_are_lost() {
     sweep(Algorithm::FfSplit, false);
 }

@@ -87,7 +87,7 @@ fn failure_after_a_decision_waits_again() {
 }
 
 #[test]
-fn half_keeps_waiting_after_the_majority_would_stop() {
+fn half_of_the_nodes_waits_without_limit() {
     let mut bench = one_of_four(9_460, WaitForAll::No);
     bench.membership(OTHER_RING, &[1, 2, 3]);
     bench.membership(THIRD_RING, &[1, 2]);

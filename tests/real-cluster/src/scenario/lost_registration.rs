@@ -105,13 +105,13 @@ fn stop(stage: &Stage<'_>, phase: Phase) -> Result<Outcome> {
         let (qdevice, stopped) = (cluster.node_mut(1)?.take_qdevice()?, Moment::now());
         qdevice.terminate()?;
         let status = qdevice.wait(EVENT_TIMEOUT)?;
-        outcome.add("stop", Moment::now().since(stopped));
+        let took = Moment::now().since(stopped);
+        outcome.add("stop", took);
         ensure!(status.success(), "the daemon ended with {status}");
-        let ring = cluster.votes().present().node(1);
-        // A slow watcher may not have seen the new ring yet, but the daemon must have waited for most of the time.
+        // corosync replies in the next ring, which begins more than 10 s after the signal.
         ensure!(
-            Moment::now().since(stopped) > Duration::from_secs(6),
-            "the daemon did not wait; node 1 has {ring}"
+            took > Duration::from_secs(6),
+            "the daemon exited after only {took:?}"
         );
         cluster.heal()?;
         cluster.start_qdevice(1)?;
