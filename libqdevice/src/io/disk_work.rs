@@ -55,5 +55,5 @@ pub(super) fn is_stopping() -> bool {
 
 const WARN_AFTER: Duration = Duration::from_secs(2);
 
-/// Longest delay of a stop by a stalled disk. systemd kills a service after 90 s.
+/// Longest delay of a stop by a stalled disk. Our units and init scripts kill the daemon after 90 s.
 pub const STOP_TIMEOUT: Duration = Duration::from_secs(60);
