@@ -86,11 +86,12 @@ impl Worker {
     }
 
     async fn handle(&mut self, record: Arc<Record>) {
-        // If the mail server has returned during the pause, the alarm must arrive before its all-clear.
+        // An alarm must arrive before its all-clear, so it gets another attempt at once, and the all-clear waits if that fails.
         if self.backlog.has_predecessor_of(&record) {
             self.retry().await;
         }
-        if self.attempt(&record).await == Outcome::TryAgain {
+        let must_wait = self.backlog.has_predecessor_of(&record);
+        if must_wait || self.attempt(&record).await == Outcome::TryAgain {
             let is_first = self.backlog.oldest().is_none();
             self.backlog.defer(record, clock::now());
             if is_first {

@@ -369,7 +369,10 @@ fn deferred_event_does_not_block_later_ones() {
     folder.add_retried("test $N != 1 || exit 75; echo $N >> $OUT");
     serve_during(&folder.hooks(), LONG, async |feed| {
         feed.publish(vote(1));
-        feed.publish(vote(2));
+        feed.publish(Event {
+            cluster: Some("other".into()),
+            ..vote(2)
+        });
         folder.shows("2").await;
     });
 }
@@ -390,13 +393,14 @@ fn slow_retried_hook_does_not_delay_others() {
 #[test]
 fn deferred_alarm_precedes_its_all_clear() {
     let folder = Folder::new();
-    folder.add_retried("test -e $OUT || { echo away > $OUT; exit 75; }; echo $N >> $OUT");
+    // The alarm also fails at the retry that the all-clear causes.
+    folder.add_retried("test $N = 1 -a $(grep -sc away $OUT || :)0 -lt 20 && { echo away >> $OUT; exit 75; }; echo $N >> $OUT");
     serve_during(&folder.hooks(), LONG, async |feed| {
         feed.publish(vote(1));
         feed.publish(vote(2));
         folder.shows("2").await;
     });
-    assert_eq!(folder.out(), "away\n1\n2\n");
+    assert_eq!(folder.out(), "away\naway\n1\n2\n");
 }
 
 #[test]
