@@ -1,5 +1,6 @@
 //! The mail hook. `tests/packages/mail.sh` tries it with real mail servers, and in the sandbox of the arbiter.
 
+use openssl::base64::decode_block;
 use std::fs;
 use std::io::{Read as _, Write as _};
 use std::net::{Shutdown, TcpListener, TcpStream};
@@ -9,11 +10,18 @@ use test_support::refusing::RefusingPort;
 use test_support::script;
 
 /// A host named `arbiter`. Its directory replaces `/etc`, `/proc`, `/var` and the programs that would reach the real mail server or log.
-struct Host(tempfile::TempDir);
+struct Host {
+    directory: tempfile::TempDir,
+    /// The summary of the event, and the start of its text.
+    news: String,
+}
 
 impl Host {
     fn new() -> Self {
-        let host = Self(tempfile::tempdir().unwrap());
+        let host = Self {
+            directory: tempfile::tempdir().unwrap(),
+            news: "n1 is missing".to_owned(),
+        };
         host.program("uname", "echo arbiter");
         host.program("hostname", "echo arbiter");
         host.program("postconf", "exit 127");
@@ -26,21 +34,21 @@ impl Host {
 
     fn program(&self, name: &str, body: &str) {
         script::install(
-            &self.0.path().join(name),
+            &self.directory.path().join(name),
             0o755,
             &format!("#!/bin/sh\n{body}\n"),
         );
     }
 
     fn write(&self, name: &str, text: &str) {
-        let path = self.0.path().join(name);
+        let path = self.directory.path().join(name);
         fs::create_dir_all(path.parent().unwrap()).unwrap();
         fs::write(path, text).unwrap();
     }
 
     /// Returns the arguments and the input of the last `sendmail`.
     fn sent(&self) -> String {
-        fs::read_to_string(self.0.path().join("sent")).unwrap_or_default()
+        fs::read_to_string(self.directory.path().join("sent")).unwrap_or_default()
     }
 
     /// Returns the exit status and the output of the hook. Nothing listens for SMTP.
@@ -52,13 +60,13 @@ impl Host {
         let hook = include_str!("../../../../examples/hooks/mail");
         assert!(hook.contains("/127.0.0.1/25;"));
         let mut hook = hook.replace("/127.0.0.1/25;", &format!("/127.0.0.1/{port};"));
-        let root = self.0.path().display();
+        let root = self.directory.path().display();
         for directory in ["/var/", "/etc/", "/proc/"] {
             hook = hook.replace(directory, &format!("{root}{directory}"));
         }
         let output = Command::new("/bin/bash")
             .args(["-c", &hook])
-            .current_dir(self.0.path())
+            .current_dir(self.directory.path())
             .env_clear()
             .env("PATH", format!("{root}:/usr/bin:/bin"))
             .env("TZ", "UTC")
@@ -67,8 +75,9 @@ impl Host {
             .env("COROSYNC_EVENT_AT_MS", "86400000")
             .env("COROSYNC_EVENT_CLUSTER", "K")
             .env("COROSYNC_EVENT_NEW", "degraded")
-            .env("COROSYNC_EVENT_TEXT", "n1 is missing. Check it.")
-            .env("COROSYNC_EVENT_SUMMARY", "n1 is missing")
+            .env("LANG", "C.UTF-8")
+            .env("COROSYNC_EVENT_TEXT", format!("{}. Check it.", self.news))
+            .env("COROSYNC_EVENT_SUMMARY", &self.news)
             .env("COROSYNC_EVENT_JSON", "{\"node\":1}")
             .output()
             .unwrap();
@@ -204,9 +213,62 @@ fn bad_setting_fails_but_root_gets_the_mail() {
         let (status, output) = host.run(ALARM);
         assert_eq!(status, 1);
         assert_has(&output, &format!("Ignored \"{line}\""));
-        assert_has(&host.sent(), "\nTo: root\n");
+        assert_has(&host.sent(), "\nTo: root@arbiter\n");
         // The daemon would repeat a mail after any other status.
         assert_eq!(host.run("mail").0, 78);
+    }
+}
+
+#[test]
+fn every_recipient_gets_the_mail() {
+    let host = Host::new();
+    host.write(SETTINGS, "to=a@example.org\nto=ops\n");
+    assert_eq!(host.run(ALARM).0, 0);
+    assert_has(&host.sent(), "-i a@example.org ops\n");
+    assert_has(&host.sent(), "\nTo: a@example.org,\n ops@arbiter\n");
+    let (status, received) = host.run_with_server("220 250 250 250 250 354 250");
+    assert_has(&received, "TO:<a@example.org>\r\nRCPT TO:<ops>\r\nDATA");
+    assert_eq!(status, 0);
+    // The first one is rejected, so the run fails, but the second one gets the mail.
+    let (status, received) = host.run_with_server("220 250 250 550 250 354 250");
+    assert_has(&received, "RCPT TO:<ops>\r\nDATA");
+    assert_eq!(status, 1);
+}
+
+/// Checks the limits of RFC 5321 and 5322. dma also refuses a line of exactly 998 bytes.
+#[test]
+fn message_needs_no_extension_of_smtp() {
+    let mut host = Host::new();
+    for (news, is_encoded) in [
+        ("x".repeat(2_000), false),
+        ("K\u{f6}ln \u{1f4a5}".repeat(200), true),
+        ("bare\rreturn".to_owned(), true),
+    ] {
+        host.news = news;
+        let (status, received) = host.run_with_server("220 250 250 250 354 250");
+        assert_eq!(status, 0);
+        let (_, message) = received.split_once("DATA\r\n").unwrap();
+        for line in message.split("\r\n") {
+            let is_printable = line.bytes().all(|byte| matches!(byte, b' '..=b'~'));
+            let limit = if line.contains("=?") { 76 } else { 997 };
+            assert!(is_printable && line.len() <= limit, "{line:?}");
+        }
+        let (header, body) = message.split_once("\r\n\r\n").unwrap();
+        for name in ["From", "To", "Subject", "Date", "Message-ID"] {
+            assert_eq!(header.matches(&format!("{name}: ")).count(), 1, "{header}");
+        }
+        assert_eq!(header.contains("Encoding: base64"), is_encoded);
+        if is_encoded {
+            let (encoded, _) = body.split_once('.').unwrap();
+            let body = decode_block(&encoded.replace("\r\n", "")).unwrap();
+            assert!(body.starts_with(host.news.as_bytes()));
+            let words = header.split("=?utf-8?B?").skip(1);
+            let words = words.map(|word| decode_block(word.split_once("?=").unwrap().0));
+            let subject: String = words
+                .map(|word| String::from_utf8(word.unwrap()).unwrap())
+                .collect();
+            assert_has(&subject, &host.news.chars().take(100).collect::<String>());
+        }
     }
 }
 
@@ -234,7 +296,11 @@ fn only_temporary_failures_ask_for_a_retry() {
 fn sandbox_uses_only_an_unprivileged_sendmail() {
     let host = Host::new();
     host.write("proc/self/status", "NoNewPrivs: 1");
-    script::install(&host.0.path().join("postdrop"), 0o2755, "#!/bin/sh\n");
+    script::install(
+        &host.directory.path().join("postdrop"),
+        0o2755,
+        "#!/bin/sh\n",
+    );
     assert_eq!((host.run(ALARM).0, host.sent()), (75, String::new()));
     host.program("postdrop", "exit 127");
     assert_eq!(host.run(ALARM).0, 0);
