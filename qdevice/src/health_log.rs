@@ -4,7 +4,7 @@ use libqdevice::base::{Facts, Level, Time};
 use libqdevice::events::{Event, EventKind};
 use libqdevice::io::log::tell_of;
 use libqdevice::report::checks::Severity;
-use libqdevice::report::{Code, Health};
+use libqdevice::report::{Code, Health, HealthState};
 
 /// Logs a problem once, and its end. The tracker of the alarms determines when a problem has lasted long enough.
 #[derive(Debug, Default)]
@@ -13,11 +13,19 @@ pub(crate) struct HealthLog {
     logged: Option<Health>,
     /// When to log, if the health still differs from the logged one.
     due_at: Option<Time>,
+    /// The current state, and when it began.
+    state: Option<(HealthState, Time)>,
 }
 
 impl HealthLog {
     pub(crate) const fn next_deadline(&self) -> Option<Time> {
         self.due_at
+    }
+
+    /// Records the current state. Returns since when it has lasted.
+    pub(crate) fn state_since(&mut self, now: Time, state: HealthState) -> Time {
+        self.state.take_if(|(last, _)| *last != state);
+        self.state.get_or_insert((state, now)).1
     }
 
     /// Whether the log has warned of a problem that still lasts.

@@ -14,9 +14,9 @@ pub(crate) struct Idle {
 }
 
 impl Idle {
-    /// Records a diagnosis that has found nothing.
-    pub(crate) fn begin(&mut self, now: Time) {
-        self.until = Some(now.after(MAX_AGE));
+    /// Records a diagnosis that has found nothing. The alarms need the next one at `deadline`.
+    pub(crate) fn begin(&mut self, now: Time, deadline: Option<Time>) {
+        self.until = deadline.into_iter().chain([now.after(MAX_AGE)]).min();
     }
 
     pub(crate) const fn end(&mut self) {
@@ -52,7 +52,7 @@ mod tests {
 
     fn idle() -> Idle {
         let mut idle = Idle::default();
-        idle.begin(START);
+        idle.begin(START, None);
         idle
     }
 
@@ -64,6 +64,13 @@ mod tests {
         idle.on_event(&Event::Link(Link::Received(Ok(reply))));
         assert!(idle.lasts(START.after(Millis(4_999))));
         assert!(!idle.lasts(START.after(Millis(5_000))));
+    }
+
+    #[test]
+    fn deadline_of_an_alarm_ends_the_pause() {
+        let (mut idle, deadline) = (Idle::default(), START.after(Millis(1_000)));
+        idle.begin(START, Some(deadline));
+        assert!(idle.lasts(START) && !idle.lasts(deadline));
     }
 
     #[test]

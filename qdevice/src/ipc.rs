@@ -20,6 +20,7 @@ pub(crate) struct State<'a> {
     /// Why the last attempt to store the agreement has failed.
     pub(crate) store_error: Option<&'a str>,
     pub(crate) stalled_ms: Option<u64>,
+    pub(crate) is_ring_stalled: bool,
     pub(crate) health: &'a NodeHealth,
     pub(crate) is_unplanned_restart: bool,
 }
@@ -121,6 +122,7 @@ pub(crate) fn report(state: State<'_>) -> DeviceReport {
     let mut report = client::device_report(state.node, heading("qdevice-status"), &wall_moment);
     report.certificates = state.certificates.to_vec();
     report.stalled_ms = state.stalled_ms;
+    report.ring_stalled = state.is_ring_stalled;
     report.unstable = state.health.unstable().cloned();
     report.shut_down = state.health.shut_down().to_vec();
     report.unplanned_restart = state.is_unplanned_restart;

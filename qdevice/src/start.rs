@@ -178,6 +178,7 @@ impl Start<'_> {
             vote_log: VoteLog::default(),
             idle: Idle::default(),
             stalls: Stalls::default(),
+            is_ring_stalled: false,
             links,
             heuristics: Heuristics::new(settings),
             keys,

@@ -192,6 +192,7 @@ async fn registers(library: &mut Library) -> RingId {
             Event::ExpectedVotes(votes) => assert!(votes == 2 || votes == 3),
             event @ (Event::Group(_)
             | Event::DaemonEnded(_)
+            | Event::RingStalled
             | Event::WaitsForAll(_)
             | Event::Announced { .. }
             | Event::Config(_)
@@ -357,6 +358,7 @@ async fn loses_both_services(library: &mut Library) {
             | Event::WaitsForAll(_)
             | Event::Group(_)
             | Event::DaemonEnded(_)
+            | Event::RingStalled
             | Event::Announced { .. }
             | Event::Config(_) => {}
         }

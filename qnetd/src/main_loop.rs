@@ -70,10 +70,7 @@ impl MainLoop {
                 reached = self.alarm.reached(deadline) => {
                     reached?;
                     hub.lock().handle_timeout();
-                    let has_more = hub.lock().check_health(&mut self.hooks);
-                    if has_more {
-                        yield_now().await;
-                    }
+                    hub.lock().check_health(&mut self.hooks);
                 }
                 () = earlier.notified() => {}
                 delivery = self.hooks.delivery() => hub.lock().on_delivery(delivery),

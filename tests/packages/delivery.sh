@@ -35,16 +35,17 @@ late_mail_server() {
 
 absent_mail_server() {
     mail_server server stop
-    step node2 'systemctl stop corosync-qdevice'
+    forget_history
+    loses_power node2 3
     tries=120 soon "the arbiter has no mail server, so only node1 sends an alarm" has_news mails '|degraded|'
     mail_server node1 stop
     sleep 5
-    step node2 'systemctl start corosync-qdevice'
+    boots node2
     sleep 130
     mail_server server start
     mail_server node1 start
     announces "the mail servers return after two minutes" 'ok|degraded ok|' 'degraded ok|degraded ok|'
-    check "the arbiter's all-clear includes the missed alarm" last_mail_says server 'but earlier: node2'
+    check "the arbiter's all-clear includes the missed alarm" on server 'grep -r " ago: node2 stopped responding" /var/mail'
 }
 
 restart_without_mail_server() {
@@ -135,9 +136,14 @@ long_names() {
 }
 
 removed_device() {
+    step node2 'ip route add blackhole 10.0.0.1/32'
+    tries=120 soon "node1 reports that node2 has lost the arbiter" relayed '"problems":\["node-apart"\]'
     step node2 "$tool remove --yes"
-    tries=120 soon "node1 misses the device of node2" relayed '"problems":\["node-apart"\]'
+    # The daemon must keep notifying systemd while it waits for a hook that takes longer than its watchdog timeout.
+    printf '#!/bin/sh\n# corosync-hook: mail\n/usr/share/corosync-qdevice/hooks/mail; sleep 30\n' |
+        "$here/sysboot.sh" in node1 install /dev/stdin /etc/corosync/qdevice-hooks.d/mail
     step node1 "$tool remove --yes"
+    check "systemd has not killed the daemon" on node1 '! journalctl -u corosync-qdevice | grep -i "watchdog timeout"'
     # systemd kills a delivery that Exim has started within the unit, so the mail may have to wait for a queue run.
     step node1 'sendmail -q'
     check "the wait for the mail is not mistaken for a stalled disk" warns_of_nothing 'stalled disk'

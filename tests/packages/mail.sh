@@ -17,6 +17,7 @@ exim_delivery() { mail_trial bookworm exim4-daemon-light "$delivery"; }
 postfix_routine() { mail_trial trixie postfix "$routine"; }
 postfix_failures() { mail_trial trixie postfix "$failures"; }
 postfix_delivery() { mail_trial trixie postfix "$delivery"; }
+postfix_planned() { mail_trial trixie postfix 'patch_day node_does_not_return'; }
 
 mail_trial() { # SUITE PACKAGE CASES
     local commands=0 token name root=$roots/$1-$2-root
@@ -187,17 +188,32 @@ lost_node() {
     # The all-clear for a problem that has returned takes two minutes.
     sleep 130
     forget_news
+}
 
+# Reboots each machine as the guide says. The hosts are away for long enough that hooks and D-Bus learn of it.
+patch_day() {
+    local name
+    for name in node1 node2 server; do
+        "$here/sysboot.sh" down $name
+        sleep 25
+        boots $name
+        tries=120 soon "$name is back" votes 2
+        documented node1 "$tool wait --safe 300" docs/guide/patching.md
+        sleep 15
+    done
+    announces "a patch day" '||' 'degraded ok degraded ok|degraded ok degraded ok|degraded ok degraded ok'
+}
+
+node_does_not_return() {
     "$here/sysboot.sh" down node2
-    soon "the server has seen a shutdown" last_mail_says server 'node2 shut down cleanly'
-    soon "and so has node1" last_mail_says node1 'node2 shut down cleanly'
+    sleep 840
+    check "nothing is mailed for 14 minutes" has_news mails '||'
+    sleep 40
+    announces "node2 stays off" 'degraded|degraded|'
+    check "the server has seen a shutdown" last_mail_says server 'node2 shut down cleanly'
+    check "and so has node1" last_mail_says node1 'node2 shut down cleanly'
     boots node2
-    announces "node2 reboots" 'degraded ok|degraded ok|'
-
-    step node2 'systemctl stop corosync-qdevice'
-    announces "node2 has no daemon" 'degraded|degraded|'
-    step node2 'systemctl start corosync-qdevice'
-    announces "it has one again" 'ok|ok|'
+    announces "it returns" 'ok|ok|'
 }
 
 lost_arbiter() {
@@ -234,11 +250,11 @@ silence() {
     local hook=/etc/corosync/qdevice-hooks.d/mail
     forget_history
     documented node1 "mv $hook $hook.disabled" docs/guide/monitoring.md
-    step node2 'systemctl stop corosync'
+    loses_power node2 3
     announces "node1 is silenced" 'degraded||' 'degraded|degraded|'
     step node1 "mv $hook.disabled $hook"
     announces "it then reports the open problem" '|degraded|' '||'
-    step node2 'systemctl start corosync'
+    boots node2
     announces "and its end" 'ok|ok|'
 }
 
@@ -257,4 +273,4 @@ power_cut() {
     announces "a power cut that is over" '||'
 }
 
-run_trials exim_routine exim_failures exim_delivery postfix_routine postfix_failures postfix_delivery
+run_trials exim_routine exim_failures exim_delivery postfix_routine postfix_failures postfix_delivery postfix_planned

@@ -1,4 +1,4 @@
-use super::health::NodeHealth;
+use super::health::{NodeHealth, Troubles};
 use super::{Event, EventKind, NO_VOTE};
 use crate::base::{
     Change, ClusterName, Heuristics, NodeId, NodeList, NodeName, NodeNames, Quorate, RingId,
@@ -149,6 +149,17 @@ impl DeviceEventBuilder {
     pub fn health(&mut self, now: Time, report: &DeviceReport, out: &mut Vec<Event>) {
         let event = self.health.update(now, report);
         out.extend(event.map(|event| self.of_node(event)));
+    }
+
+    /// Returns the problems of this node for its mail. `report` must be the one from the last call of [`health`](Self::health), or newer.
+    pub fn troubles(&self, now: Time, report: DeviceReport) -> Troubles<'_> {
+        let tracker = self.health.troubled();
+        Troubles {
+            trackers: tracker.map(|it| (&self.cluster, it)).into_iter().collect(),
+            describe: Box::new(move |_, tracker| {
+                self.of_node(self.health.describe(now, tracker, &report))
+            }),
+        }
     }
 
     /// Handles the removal of the device. Returns the event that closes the alarms of this node.

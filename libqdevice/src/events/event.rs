@@ -1,8 +1,7 @@
-use super::health::Course;
 use crate::base::{
     AboutNode, Algorithm, Change, ClusterName, NodeId, NodeName, Protection, RingId, TieBreaker,
 };
-use crate::report::{HealthLevel, Problem};
+use crate::report::Problem;
 use serde::{Serialize, Serializer};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -44,19 +43,16 @@ pub struct Event {
 /// The problems that are open after an event.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize)]
 pub struct Alarm {
-    /// The most serious one comes first.
     #[serde(rename = "problems", serialize_with = "serialize_problems")]
-    pub(super) open: Vec<(Problem, Course)>,
+    pub(super) open: BTreeSet<Problem>,
     /// Whether clean shutdowns have caused all of them, or in an all-clear, all that have ended.
     pub(super) planned: bool,
+    /// Whether the only news is that planned work has begun or ended, which needs no mail.
     #[serde(skip)]
-    pub(super) level: HealthLevel,
-    /// The most serious open problem in a few words.
+    pub(super) is_routine: bool,
+    /// The worst open problem in a few words. `None` in an all-clear.
     #[serde(skip)]
     pub(super) headline: Option<String>,
-    /// Each open problem in a few words, in the same order as `open`.
-    #[serde(skip)]
-    pub(super) names: Vec<String>,
 }
 
 /// Kind of an event. The names in JSON are those of [`EventKind::name`].
@@ -196,9 +192,9 @@ fn serialize_name<S: Serializer>(
 }
 
 fn serialize_problems<S: Serializer>(
-    open: &[(Problem, Course)],
+    open: &BTreeSet<Problem>,
     serializer: S,
 ) -> Result<S::Ok, S::Error> {
-    let words: BTreeSet<_> = open.iter().map(|(problem, _)| problem.word()).collect();
+    let words: BTreeSet<_> = open.iter().map(Problem::word).collect();
     words.serialize(serializer)
 }

@@ -13,8 +13,10 @@ mod server_events;
 
 pub use device_event_builder::DeviceEventBuilder;
 pub use event::{Alarm, Event, EventKind};
-pub use health::{ClusterHealth, KnownClusters, NodeHealth, NodeProblems, UnknownCluster};
-pub use mail::{Delivery, Mail, Outbox, StoredAlarms};
+pub use health::{
+    ClusterHealth, KnownClusters, NodeHealth, NodeProblems, Troubles, UnknownCluster,
+};
+pub use mail::{Delivery, Errand, Mail, Outbox, StoredAlarms};
 pub use record::{Record, SCHEMA, Source};
 pub use server_events::{RejectionLimit, server_events};
 

@@ -64,8 +64,8 @@ impl Record {
     }
 }
 
-/// Longest line that a mail server must relay, in bytes. [RFC 5321, 4.5.3.1.6]
-pub(super) const MAX_MAIL_LINE: usize = 998;
+/// Longest line in a mail, in bytes. RFC 5321 allows 998, but dma refuses a line of that length.
+pub(super) const MAX_MAIL_LINE: usize = 990;
 
 /// Returns the longest start of a text that has at most `limit` bytes.
 pub(super) fn prefix(text: &str, limit: usize) -> &str {

@@ -21,7 +21,7 @@ impl<B> EventPublisher<B> {
         Self {
             builder,
             feed,
-            outbox: Outbox::new(now, clock::wall_moment(now)),
+            outbox: Outbox::new(source, now, clock::wall_moment(now)),
             is_unplanned_restart: false,
         }
     }
@@ -44,6 +44,11 @@ impl<B> EventPublisher<B> {
 
     pub const fn outbox_mut(&mut self) -> &mut Outbox {
         &mut self.outbox
+    }
+
+    /// Returns the outbox together with the builder, whose problems it mails.
+    pub const fn outbox_and_builder(&mut self) -> (&mut Outbox, &B) {
+        (&mut self.outbox, &self.builder)
     }
 
     /// Returns the published events, for their readers.

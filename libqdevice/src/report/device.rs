@@ -101,6 +101,9 @@ pub struct DeviceReport {
     /// Longest time for which the daemon has stood still lately. The round trips may include it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stalled_ms: Option<u64>,
+    /// Whether corosync keeps starting new memberships without completing one.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub ring_stalled: bool,
     pub heuristics: HeuristicsReport,
     /// Certificates that this node uses: its own and those of trusted CAs.
     pub certificates: Vec<Certificate>,

@@ -36,6 +36,8 @@ words! {
         Healthy = "healthy";
         /// An administrator has forced the vote on this node.
         Forced = "forced";
+        /// corosync cannot complete a new membership, usually because a single link between two nodes is broken.
+        RingStalled = "ring-stalled";
         /// A node cannot save the list of active arbiters.
         CannotStore = "cannot-store";
         /// The nodes have different cluster names. Only nodes with the same name as the lowest-numbered node cast a vote.

@@ -41,9 +41,9 @@ pub use heuristics::{CommandEnd, CommandResult, HeuristicsMode, HeuristicsReport
 pub use hooks::{HookReport, HookRun, HooksReport};
 pub(crate) use judgement::Diagnosis;
 pub use judgement::{
-    CANCEL_WAIT, RENAME_CLUSTER, check_take_over, diagnose, judge, same_on_all_nodes,
+    BROKEN_LINK_FIX, CANCEL_WAIT, ClusterDiagnosis, RENAME_CLUSTER, check_take_over,
+    cluster_condition, diagnose, judge, node_condition, same_on_all_nodes,
 };
-pub use judgement::{cluster_condition, node_condition};
 pub(crate) use problem::Problem;
 pub use quorum::{QuorumView, VoterReport};
 pub use server::{

@@ -28,8 +28,6 @@ pub(crate) enum Problem {
     NoVote(NodeId),
     /// A node has left the cluster with a clean shutdown.
     NodeStopped(NodeId),
-    /// The state that `status` shows. It is tracked for the log, and never raises an alarm.
-    Status(HealthState),
 }
 
 impl Problem {
@@ -40,7 +38,7 @@ impl Problem {
             Self::ClusterLost => "cluster-lost",
             Self::ClusterStopped => "cluster-stopped",
             Self::NoQuorum => "no-quorum",
-            Self::Fault(state) | Self::Status(state) => state.word(),
+            Self::Fault(state) => state.word(),
             Self::NodeMissing(_) => "node-missing",
             Self::ArbiterLost(_) => "arbiter-lost",
             Self::NodeApart(_) => "node-apart",
@@ -63,7 +61,6 @@ impl Problem {
             Self::ClientRejected
             | Self::ClusterLost
             | Self::ClusterStopped
-            | Self::Status(_)
             | Self::NoQuorum
             | Self::Fault(_)
             | Self::ArbiterLost(_) => None,
@@ -79,7 +76,6 @@ impl Problem {
     /// Returns the level while this problem is present.
     pub(crate) const fn level(&self) -> HealthLevel {
         match self {
-            Self::Status(_) => HealthLevel::Ok,
             Self::ClusterLost | Self::ClusterStopped => HealthLevel::Gone,
             Self::NoQuorum => HealthLevel::Inquorate,
             Self::ClientRejected

@@ -36,12 +36,13 @@ pub(super) fn check(situation: &Situation) -> Option<Finding> {
         ),
         // corosync is late during every failover. One that hangs also halts the daemon.
         Err(_) if situation.late.is_some() && situation.report().is_some() => return None,
+        Err(_) if situation.report().is_some_and(|report| report.ring_stalled) => return None,
         Err(Unknown(why)) => Finding::error(
             Code::CheckFailed,
             why,
             by_hand(
-                "run this command again in a few seconds. If corosync still does not respond, run systemctl restart corosync \
-                 corosync-qdevice",
+                "run this command again in a few seconds. If corosync still does not respond, make sure that every node can ping \
+                 every other one, because a broken link stalls corosync. Restart corosync only if they can",
             ),
         ),
     })

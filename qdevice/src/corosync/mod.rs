@@ -140,6 +140,8 @@ pub enum Event {
     WaitsForAll(bool),
     /// The configuration has changed. The event contains the whole new configuration.
     Config(CmapSnapshot),
+    /// corosync keeps starting rings without completing one. This lasts until the next [`Event::Quorum`].
+    RingStalled,
     /// The process group has changed, and has members on these nodes.
     Group(BTreeSet<NodeId>),
     /// The daemon on the given node has left the process group, although corosync is still running there. An [`Event::Group`] follows this event.

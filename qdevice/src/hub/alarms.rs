@@ -3,12 +3,14 @@
 use super::Hub;
 use crate::corosync::Corosync;
 use crate::health_log::log_level;
-use libqdevice::events::{Delivery, EventKind, Source};
+use crate::ipc;
+use libqdevice::base::{Millis, Time};
+use libqdevice::events::{Delivery, EventKind};
 use libqdevice::io::log::tell;
 use libqdevice::io::{clock, disk_work};
 use libqdevice::report::{DeviceReport, HealthLevel};
 use std::time::Duration;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep_until, timeout};
 
 impl<C: Corosync> Hub<'_, C> {
     pub(super) fn report_unplanned_restart(&mut self) {
@@ -33,22 +35,49 @@ impl<C: Corosync> Hub<'_, C> {
                 .iter()
                 .any(|event| event.kind == EventKind::HealthChanged);
         });
+        let Some(health) = &report.health else {
+            return;
+        };
         // Brief problems are normal during startup and failover, so wait for the device's timeout before logging them.
+        let state_since = self.health_log.state_since(now, health.state);
         let settled_at = match self.node_health().steady_since() {
-            Some(since) if !is_announced => since.after(self.node.config().timeout),
+            Some(since) if !is_announced => {
+                since.max(state_since).after(self.node.config().timeout)
+            }
             Some(_) | None => now,
         };
-        if let Some(health) = &report.health {
-            self.health_log.update(now, health, settled_at);
-        }
+        self.health_log.update(now, health, settled_at);
+    }
+
+    /// Returns when the alarms need attention.
+    ///
+    /// The timer has priority in the main loop, so the result is never in the past. Otherwise a fault here could stop the voting.
+    pub(super) fn next_alarm_check(&self) -> Option<Time> {
+        let deadlines = [
+            self.health_log.next_deadline(),
+            self.event_publisher.builder().next_deadline(),
+            self.event_publisher.outbox().next_deadline(),
+        ];
+        let earliest = deadlines.into_iter().flatten().min()?;
+        Some(earliest.max(clock::now().after(SHORTEST_PAUSE)))
     }
 
     pub(super) fn send_and_store_alarms(&mut self) {
-        let outbox = self.event_publisher.outbox_mut();
-        self.hooks.send_mail(Source::Qdevice, outbox);
-        let has_new_mail = outbox.take_changed();
-        if self.node_health().take_unsaved().is_some() || has_new_mail {
+        self.send_mail();
+        let has_new_mail = self.event_publisher.outbox_mut().take_changed();
+        if self.node_health().take_changed() || has_new_mail {
             self.store_alarms();
+        }
+    }
+
+    fn send_mail(&mut self) {
+        let now = clock::now();
+        let due_at = self.event_publisher.outbox().next_deadline();
+        if due_at.is_some_and(|at| at <= now) {
+            let report = ipc::report(self.state());
+            let (outbox, builder) = self.event_publisher.outbox_and_builder();
+            self.hooks
+                .send_mail(outbox, || builder.troubles(now, report));
         }
     }
 
@@ -97,21 +126,26 @@ impl<C: Corosync> Hub<'_, C> {
         let event = self.event_publisher.builder_mut().retire();
         log_level(&event);
         self.event_publisher.publish_one(event);
-        let mail = async {
-            while self.event_publisher.outbox().is_unfinished() {
-                self.hooks
-                    .send_mail(Source::Qdevice, self.event_publisher.outbox_mut());
-                let delivery = self.hooks.delivery().await;
-                self.on_delivery(delivery);
-                if delivery != Delivery::Accepted {
-                    break;
+        let start = Instant::now();
+        while self.event_publisher.outbox().is_unfinished() {
+            self.send_mail();
+            tokio::select! {
+                delivery = self.hooks.delivery() => {
+                    self.on_delivery(delivery);
+                    if delivery != Delivery::Accepted {
+                        break;
+                    }
                 }
+                () = self.watchdog.due() => self.watchdog.beat("Sending the last mail".to_owned()),
+                () = sleep_until(start + LAST_MAIL) => break,
             }
-        };
-        let _ = tokio::join!(timeout(LAST_MAIL, mail), sleep(LAST_HOOKS));
+        }
+        sleep_until(start + LAST_HOOKS).await;
         self.store_alarms();
     }
 }
+
+const SHORTEST_PAUSE: Millis = Millis(10);
 
 /// How long a stopping daemon waits for the health file to be written before it resumes the main loop.
 const USUAL_WRITE: Duration = Duration::from_millis(50);

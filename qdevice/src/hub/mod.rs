@@ -60,6 +60,8 @@ pub(crate) struct Hub<'a, C> {
     pub(crate) vote_log: VoteLog,
     pub(crate) idle: Idle,
     pub(crate) stalls: Stalls,
+    /// Whether corosync has stopped completing its rings.
+    pub(crate) is_ring_stalled: bool,
     pub(crate) links: Links,
     pub(crate) heuristics: Heuristics,
     pub(crate) keys: Keys,
@@ -208,21 +210,19 @@ impl<C: Corosync> Hub<'_, C> {
 
     /// Waits for the next event. Messages from the servers have the lowest priority, so that they cannot delay other events.
     async fn next(&mut self) -> Wakeup {
+        // We use our own timer, because those of the runtime would wake the process more often than needed.
+        let deadlines = [
+            self.node.next_deadline(),
+            self.watchdog.next(),
+            self.next_alarm_check(),
+        ];
+        let deadline = deadlines.into_iter().flatten().min();
         let resolved = async {
             match &mut self.resolving {
                 Some(resolving) => resolving.await,
                 None => std::future::pending().await,
             }
         };
-        // We use our own timer, because those of the runtime would wake the process more often than needed.
-        let deadlines = [
-            self.node.next_deadline(),
-            self.watchdog.next(),
-            self.health_log.next_deadline(),
-            self.event_publisher.builder().next_deadline(),
-            self.event_publisher.outbox().next_deadline(),
-        ];
-        let deadline = deadlines.into_iter().flatten().min();
         let signal = async {
             if self.is_stopping {
                 self.signals.ready_to_exit().await;

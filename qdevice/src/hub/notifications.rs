@@ -21,7 +21,12 @@ impl<C: Corosync> Hub<'_, C> {
                 self.node.set_diskless_sbd(sbd::runs_without_disk());
                 FromCorosync::Membership { ring, nodes }
             }
+            CorosyncEvent::RingStalled => {
+                self.is_ring_stalled = true;
+                return None;
+            }
             CorosyncEvent::Quorum { quorate, nodes } => {
+                self.is_ring_stalled = false;
                 self.event_publisher
                     .publish(|builder, events| builder.quorum(quorate, events));
                 FromCorosync::Quorum { quorate, nodes }

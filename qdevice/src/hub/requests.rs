@@ -31,7 +31,7 @@ impl Order {
 }
 
 impl<C: Corosync> Hub<'_, C> {
-    fn state(&self) -> State<'_> {
+    pub(super) fn state(&self) -> State<'_> {
         State {
             node: &self.node,
             last_run: self.heuristics.last(),
@@ -39,6 +39,7 @@ impl<C: Corosync> Hub<'_, C> {
             server_file: &self.settings.server_file,
             store_error: self.last_servers.error(),
             stalled_ms: self.stalls.longest(),
+            is_ring_stalled: self.is_ring_stalled,
             health: self.event_publisher.builder().node_health(),
             is_unplanned_restart: self.event_publisher.is_unplanned_restart(),
         }
@@ -59,8 +60,9 @@ impl<C: Corosync> Hub<'_, C> {
         self.vote_log.update(&report);
         self.update_health(&report);
         let is_healthy = report.health.as_ref().is_some_and(Health::is_ok);
-        if is_healthy && self.event_publisher.builder().next_deadline().is_none() {
-            self.idle.begin(clock::now());
+        if is_healthy {
+            let deadline = self.event_publisher.builder().next_deadline();
+            self.idle.begin(clock::now(), deadline);
         }
         match (report.joining, report.health) {
             (Some(_), Some(health)) => self.watchdog.beat(health.to_string()),

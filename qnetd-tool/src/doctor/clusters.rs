@@ -6,7 +6,8 @@ use libqdevice::base::{Algorithm, NodeId, Vote};
 use libqdevice::report::checks::{Finding, Severity, worst};
 use libqdevice::report::fix::by_hand;
 use libqdevice::report::{
-    ClusterReport, Code, Failure, Moment, RENAME_CLUSTER, ServerReport, same_on_all_nodes,
+    ClusterDiagnosis, ClusterReport, Code, Failure, Moment, RENAME_CLUSTER, ServerReport,
+    same_on_all_nodes,
 };
 use std::collections::BTreeMap;
 use tool_common::words;
@@ -36,13 +37,15 @@ pub(super) fn check(server: &ServerReport, clusters: &[ClusterReport]) -> Vec<Fi
 
 /// Finds what keeps a cluster from its quorum, or from surviving the next failure. The most urgent problem comes first.
 pub(super) fn problems(cluster: &ClusterReport, verdict: &Verdict) -> Vec<Finding> {
-    let absent = earlier_server(cluster)
-        .or_else(|| joining(cluster))
-        .or_else(|| missing_nodes(cluster));
+    let found = ClusterDiagnosis::of(cluster);
+    let absent = match earlier_server(cluster).or_else(|| joining(cluster)) {
+        Some(cause) => vec![cause],
+        None => absent_nodes(cluster, &found),
+    };
     let mut findings: Vec<Finding> = split(cluster).into_iter().chain(absent).collect();
     let name = cluster.name.escape_debug();
     let ask_node = "run corosync-qdevice-tool doctor on one of its nodes";
-    if verdict.quorate == Some(false) && worst(&findings) != Severity::Error {
+    if found.lacks_quorum && worst(&findings) != Severity::Error {
         let text = format!("No connected node of cluster \"{name}\" has quorum");
         findings.insert(0, Finding::error(Code::NoQuorum, text, by_hand(ask_node)));
     }
@@ -147,33 +150,35 @@ fn joining(cluster: &ClusterReport) -> Option<Finding> {
     ))
 }
 
-/// Finds configured nodes that are not connected.
-fn missing_nodes(cluster: &ClusterReport) -> Option<Finding> {
-    let missing = cluster.missing();
-    let nodes = words::nodes(&cluster.names(), &missing);
-    let text = format!(
-        "{} of cluster \"{}\" {} not connected",
-        words::sentence(&nodes),
-        cluster.name.escape_debug(),
-        words::verb(&missing, "is", "are")
-    );
-    let mut seen = cluster.nodes.iter().flat_map(|node| &node.membership);
-    if missing.is_empty() {
-        None
-    } else if seen.any(|node| missing.contains(node)) {
-        Some(Finding::error(
+/// Describes the configured nodes that are not connected.
+fn absent_nodes(cluster: &ClusterReport, found: &ClusterDiagnosis) -> Vec<Finding> {
+    let describe = |ids: &[NodeId]| {
+        let nodes = words::nodes(&cluster.names(), ids);
+        let text = format!(
+            "{} of cluster \"{}\" {} not connected",
+            words::sentence(&nodes),
+            cluster.name.escape_debug(),
+            words::verb(ids, "is", "are")
+        );
+        (!ids.is_empty()).then_some((nodes, text))
+    };
+    let mut findings = Vec::new();
+    if let Some((nodes, text)) = describe(&found.apart) {
+        findings.push(Finding::error(
             Code::NodeApart,
             format!(
                 "{text}, but other nodes can see {}. Either corosync-qdevice is not running there, or it is configured for a \
                  different cluster or arbiter",
-                words::verb(&missing, "it", "them")
+                words::verb(&found.apart, "it", "them")
             ),
             by_hand(format!("run corosync-qdevice-tool doctor on {nodes}")),
-        ))
-    } else {
-        let remedy = format!("start {nodes}, or run corosync-qdevice-tool doctor there");
-        Some(Finding::warning(Code::NodeMissing, text, by_hand(remedy)))
+        ));
     }
+    if let Some((nodes, text)) = describe(&found.missing) {
+        let remedy = format!("start {nodes}, or run corosync-qdevice-tool doctor there");
+        findings.push(Finding::warning(Code::NodeMissing, text, by_hand(remedy)));
+    }
+    findings
 }
 
 /// Finds a cluster that had another server before, and gets no vote while some nodes are missing.
@@ -220,21 +225,24 @@ fn reconnects(cluster: &ClusterReport, uptime_ms: u64) -> Option<Finding> {
     ))
 }
 
-/// Whether a client failed recently and has not connected since.
+/// Whether a client failed recently, and has neither connected nor been switched off since.
 fn is_current(failure: &Failure, now: Moment, clusters: &[ClusterReport]) -> bool {
     // A node that joins with a token has not named its cluster yet.
     let is_its = |cluster: &&ClusterReport| {
         let name = failure.cluster.as_ref();
         name.is_none_or(|name| *name == cluster.name)
     };
-    let mut nodes = clusters
-        .iter()
-        .filter(is_its)
-        .flat_map(|cluster| &cluster.nodes);
-    let is_connected = nodes.any(|node| {
+    let mut own = clusters.iter().filter(is_its);
+    let is_connected = own.clone().flat_map(|cluster| &cluster.nodes).any(|node| {
         ip(node) == words::address(&failure.address) && node.connected_at_ms > failure.at_ms
     });
-    !is_connected && now.0.saturating_sub(failure.at_ms.0) < RECENT_MS
+    let has_only_lost_nodes = |cluster: &ClusterReport| {
+        let found = ClusterDiagnosis::of(cluster);
+        !found.missing.is_empty() && !found.may_be_rejected()
+    };
+    let may_be_off = failure.cluster.is_some() && own.any(has_only_lost_nodes);
+    let max_age = if may_be_off { RETRY_MS } else { RECENT_MS };
+    !is_connected && now.0.saturating_sub(failure.at_ms.0) < max_age
 }
 
 fn rejected(failure: &Failure) -> Finding {
@@ -280,6 +288,9 @@ const RECONNECT_INTERVAL_MS: u64 = 30 * 60 * 1000;
 
 /// Maximum age of a connection failure that the doctor still reports, in milliseconds.
 const RECENT_MS: u64 = 60 * 60 * 1000;
+
+/// Time within which a running node repeats a failed attempt, in milliseconds.
+const RETRY_MS: u64 = 60 * 1000;
 
 #[cfg(test)]
 mod tests {
@@ -335,6 +346,23 @@ mod tests {
         let text = found(|_, clusters| clusters[1].nodes[0].membership = vec![NodeId(1)]);
         let missing = "WARNING  Nodes 2, 3 and 4 of cluster \"a b\" are not connected\n         Fix: start nodes 2, 3 and 4,";
         assert!(text.contains(missing), "{text}");
+    }
+
+    #[test]
+    fn node_that_is_off_is_not_called_rejected() {
+        for (members, age_ms, is_rejected) in [(3, 0, true), (3, 60_000, false), (4, 60_000, true)]
+        {
+            let text = found(|server, clusters| {
+                heal(clusters);
+                clusters[0].nodes.pop();
+                for node in &mut clusters[0].nodes {
+                    node.membership.truncate(members);
+                }
+                server.failures = vec![failure("hospital-east", "192.0.2.4", "tls-failed")];
+                server.heading.at_ms.0 += age_ms;
+            });
+            assert_eq!(text.contains("TLS handshake failed"), is_rejected, "{text}");
+        }
     }
 
     #[test]

@@ -2,15 +2,16 @@
 
 use super::Hub;
 use crate::event_publisher;
-use libqdevice::base::ClusterName;
+use libqdevice::base::{ClusterName, Millis, Time};
 use libqdevice::events::{
-    ClusterHealth, Delivery, Event, EventKind, KnownClusters, Source, StoredAlarms, UnknownCluster,
+    ClusterHealth, Delivery, Event, EventKind, KnownClusters, StoredAlarms, UnknownCluster,
 };
 use libqdevice::io::health_file::HealthFile;
 use libqdevice::io::log::tell;
 use libqdevice::io::{clock, disk_work};
 use libqdevice::ipc::Reply;
 use libqdevice::notify::hooks::HookControl;
+use libqdevice::report::Moment;
 use libqdevice::server::QnetdSettings;
 
 impl Hub {
@@ -56,14 +57,27 @@ impl Hub {
         Some(file)
     }
 
-    /// Checks the health of up to [`HEALTH_CHECKS`] clusters, sends pending mail, and saves the health file if a save is due. Returns whether
-    /// more clusters are waiting to be checked.
-    pub(crate) fn check_health(&mut self, hooks: &mut HookControl) -> bool {
+    /// Returns when to call [`check_health`](Self::check_health).
+    pub(super) fn next_health_check(&self) -> Option<Time> {
+        let deadlines = [
+            self.health.next_deadline(),
+            self.health.save_due_at(),
+            self.event_publisher.outbox().next_deadline(),
+        ];
+        let earliest = deadlines.into_iter().flatten().min()?;
+        Some(earliest.max(self.health_checked_at.after(HEALTH_PAUSE)))
+    }
+
+    /// Checks the health of up to [`HEALTH_CHECKS`] clusters, sends pending mail, and saves the health file if a save is due.
+    pub(crate) fn check_health(&mut self, hooks: &mut HookControl) {
         let (now, publisher) = (clock::now(), &mut self.event_publisher);
         for _ in 0..HEALTH_CHECKS {
             event_publisher::check_health(publisher, &mut self.health, now, &self.server);
         }
-        hooks.send_mail(Source::Qnetd, publisher.outbox_mut());
+        let report_of = |name: &_| self.server.cluster_report(name, &|_| Moment::default());
+        hooks.send_mail(publisher.outbox_mut(), || {
+            self.health.troubles(now, report_of)
+        });
         if publisher.outbox_mut().take_changed() {
             self.health.mark_unsaved();
         }
@@ -72,7 +86,7 @@ impl Hub {
                 file.save(stored);
             }
         }
-        self.health.next_deadline().is_some_and(|at| at <= now)
+        self.health_checked_at = clock::now();
     }
 
     pub(crate) fn on_delivery(&mut self, delivery: Delivery) {
@@ -97,3 +111,42 @@ impl Hub {
 
 /// Maximum number of clusters whose health is checked in one batch. The hub cannot answer clients while a batch is running.
 const HEALTH_CHECKS: usize = 16;
+
+/// Shortest pause between two batches. The timer has priority in the main loop, so without this pause, a deadline that stays in the
+/// past would keep the server from answering its clients.
+const HEALTH_PAUSE: Millis = Millis(2);
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::event_publisher::EventPublisher;
+    use libqdevice::events::{RejectionLimit, Source};
+    use libqdevice::notify::hooks::{self, HookOptions};
+    use libqdevice::server::{Server, ServerConfig};
+    use std::time::Duration;
+
+    #[test]
+    fn overdue_alarms_leave_time_for_clients() {
+        let settings = QnetdSettings::default();
+        let publisher = EventPublisher::new(Source::Qnetd, RejectionLimit::default());
+        let options = HookOptions {
+            path: "".into(),
+            user: String::new(),
+            patience: Duration::ZERO,
+        };
+        let mut hooks = hooks::start(options, publisher.feed().subscribe_hooks());
+        let server = Server::new(ServerConfig::default());
+        let mut hub = Hub::new(server, &settings, None, None, publisher, 1_000);
+        for number in 0..2 * HEALTH_CHECKS {
+            let event = Event {
+                cluster: Some(ClusterName::new(number.to_string())),
+                ..EventKind::ClusterGone.into()
+            };
+            hub.health.note(Time::default(), &event);
+        }
+        let before = clock::now();
+        hub.check_health(&mut hooks);
+        assert_eq!(hub.health.next_deadline(), Some(Time::default()));
+        assert!(hub.set_alarm().is_some_and(|alarm| alarm > before));
+    }
+}

@@ -57,6 +57,7 @@ pub(crate) struct Hub {
     joins: Option<Arc<Joins>>,
     event_publisher: EventPublisher,
     health: ClusterHealth,
+    health_checked_at: Time,
     health_file: Option<HealthFile<StoredAlarms<KnownClusters>>>,
     failures: Failures,
     /// Buffer for the actions of the current event. It is empty between events, and is kept to reuse its allocation.
@@ -143,6 +144,7 @@ impl Hub {
             joins,
             event_publisher,
             health: ClusterHealth::default(),
+            health_checked_at: Time::default(),
             health_file: None,
             failures: Failures::default(),
             actions: Vec::new(),
@@ -295,12 +297,7 @@ impl Hub {
     fn next_alarm(&self) -> Option<Time> {
         let of_server = self.server.next_deadline();
         let of_server = of_server.map(|deadline| self.grace.wake_at(deadline));
-        of_server
-            .into_iter()
-            .chain(self.health.next_deadline())
-            .chain(self.health.save_due_at())
-            .chain(self.event_publisher.outbox().next_deadline())
-            .min()
+        of_server.into_iter().chain(self.next_health_check()).min()
     }
 
     pub(crate) fn handle_timeout(&mut self) {

@@ -65,6 +65,7 @@ fn read_status(
             | Event::Config(_)
             | Event::Group(_)
             | Event::DaemonEnded(_)
+            | Event::RingStalled
             | Event::Announced { .. }
             | Event::Lost(_) => {}
         }

@@ -7,7 +7,9 @@ use e2e::stage::{Programs, Testbed};
 use libqdevice::base::{ClusterName, NodeId, NodeList, RingId, Time, Vote};
 use libqdevice::certs::{JoinToken, OpenTokens, Side, read_deny_list};
 use libqdevice::client::{CmapSnapshot, LastServers, LeftVote};
-use libqdevice::events::{KnownClusters, NodeProblems, Outbox, StoredAlarms};
+use libqdevice::events::{
+    ClusterHealth, Delivery, Errand, KnownClusters, NodeProblems, Outbox, Source, StoredAlarms,
+};
 use libqdevice::report::Moment;
 use libqdevice::server::{Action, Event, Memory, PeerId, Server, ServerConfig};
 use libqdevice::wire::{Init, Message, NodeListKind, NodeListReport, PreInit};
@@ -15,6 +17,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use std::ffi::OsString;
+use std::fmt::Debug;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -159,14 +162,21 @@ fn unsent_mail_is_kept_and_sent() {
     }
 }
 
-fn assert_mail_is_kept<T: Serialize + DeserializeOwned>(text: &str) {
+fn assert_mail_is_kept<T: Serialize + DeserializeOwned + PartialEq + Debug>(text: &str) {
     let stored = StoredAlarms::<T>::from_text(text.as_bytes()).unwrap();
-    assert_eq!(serde_json::to_string(&stored).unwrap(), text);
+    let rewritten = serde_json::to_vec(&stored).unwrap();
+    assert_eq!(StoredAlarms::<T>::from_text(&rewritten).unwrap(), stored);
 
-    let saved_at = json(text)["mail"]["saved_at"].as_u64().unwrap();
-    let mut outbox = Outbox::new(Time::default(), Moment(saved_at));
-    outbox.restore(Time::default(), stored);
-    let mail = outbox.poll(Time::from_millis(60_000)).unwrap();
+    let (now, wall) = (Time::default(), Moment(0));
+    let mut outbox = Outbox::new(Source::Qnetd, now, wall);
+    outbox.restore(now, stored);
+    let health = ClusterHealth::default();
+    let troubles = || health.troubles(now, |_| None);
+    assert_eq!(outbox.poll(now, wall, troubles), Some(Errand::FindHook));
+    outbox.on_delivery(now, Delivery::Accepted);
+    let Some(Errand::Send(mail)) = outbox.poll(now, wall, troubles) else {
+        panic!("no mail is due")
+    };
     assert!(mail.subject.contains("node2 is down"), "{}", mail.subject);
 }
 

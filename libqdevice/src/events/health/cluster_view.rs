@@ -1,15 +1,15 @@
 //! The problems that the server observes in a cluster, and their wording.
 
 use super::entry::Course;
-use super::grammar::{Predicate, Subject, has, is, keeps, list, opening, plain};
-use super::message::{NO_REBOOT, Wording, after_shutdown};
+use super::grammar::{Predicate, has, is, keeps, node_list, opening, plain};
+use super::message::{NO_REBOOT, Phrases, Wording, after_shutdown};
 use super::peers::SHUTDOWN;
 use super::tracker::Tracker;
 use super::urgency::{Departure, Urgency};
 use crate::base::{ClusterName, NodeId, NodeName, NodeNames, Time};
 use crate::report::{
-    ClusterReport, Condition, HealthLevel, NodeReport, Problem, REJECTION_FIX, cluster_condition,
-    lost_cluster_fix, stopped_cluster_fix,
+    ClusterDiagnosis, ClusterReport, Condition, HealthLevel, NodeReport, Problem, REJECTION_FIX,
+    cluster_condition, lost_cluster_fix, stopped_cluster_fix,
 };
 
 /// A node that has disconnected since the start of the server, and has not returned.
@@ -25,10 +25,17 @@ pub(super) struct Departed {
     pub(super) is_shut_down: bool,
 }
 
+impl Departed {
+    pub(super) fn has_shut_down(&self, now: Time) -> bool {
+        self.is_shut_down || self.how == Departure::Clean && now <= self.at.after(SHUTDOWN)
+    }
+}
+
 pub(super) struct ClusterView<'a> {
     pub(super) name: &'a ClusterName,
     /// `None` if no node is connected.
     pub(super) report: Option<&'a ClusterReport>,
+    pub(super) found: ClusterDiagnosis,
     /// The latest one comes last.
     pub(super) departed: &'a [Departed],
     /// Whether a node has lost its quorum since the last check.
@@ -42,14 +49,11 @@ pub(super) struct ClusterView<'a> {
 impl ClusterView<'_> {
     pub(super) fn problems(&self, now: Time, tracker: &Tracker) -> Vec<(Problem, Urgency)> {
         let mut problems = match self.report {
-            Some(report) => self.of_nodes(now, report, tracker),
+            Some(_) => self.of_nodes(now, tracker),
             None => self.without_nodes(tracker),
         };
-        // Anyone can cause a rejection, so it matters only while a node is not connected.
-        let lacks_node = self
-            .report
-            .is_none_or(|report| !report.missing().is_empty());
-        if lacks_node && self.rejection.is_some() {
+        // Anyone can cause a rejection, so it matters only while it can explain why a node is not connected.
+        if self.rejection.is_some() && (self.report.is_none() || self.found.may_be_rejected()) {
             problems.push((Problem::ClientRejected, Urgency::Routine));
         }
         problems
@@ -62,67 +66,52 @@ impl ClusterView<'_> {
             (Problem::ClusterLost, urgency(self.departed.last()))
         };
         // Without a connected node, the server cannot see the end of any other problem.
-        let hidden = tracker
-            .ongoing()
-            .filter(|problem| {
-                problem.level() != HealthLevel::Gone && **problem != Problem::ClientRejected
-            })
-            .map(|problem| {
-                let urgency = if problem.is_planned() {
-                    Urgency::Orderly
-                } else {
-                    Urgency::Routine
-                };
-                (problem.clone(), urgency)
-            });
+        let hidden = tracker.ongoing().filter(|problem| is_hidden(problem));
+        let hidden = hidden.map(|problem| (problem.clone(), Urgency::Routine));
         [lost].into_iter().chain(hidden).collect()
     }
 
-    fn of_nodes(
-        &self,
-        now: Time,
-        report: &ClusterReport,
-        tracker: &Tracker,
-    ) -> Vec<(Problem, Urgency)> {
-        let mut problems = Vec::new();
-        if !report.nodes.iter().all(is_inquorate) {
-            for node in &report.nodes {
-                if is_inquorate(node) && self.has_loss {
-                    problems.push((Problem::NoVote(node.id), Urgency::Harmful));
-                } else if is_inquorate(node) {
-                    problems.push((Problem::NoVote(node.id), Urgency::Routine));
-                } else if !report.has_vote(node) {
-                    problems.push((Problem::NoVote(node.id), Urgency::Aftermath));
+    fn of_nodes(&self, now: Time, tracker: &Tracker) -> Vec<(Problem, Urgency)> {
+        let (found, mut problems) = (&self.found, Vec::new());
+        let if_new = |urgency| {
+            if self.has_loss {
+                urgency
+            } else {
+                Urgency::Routine
+            }
+        };
+        if found.lacks_quorum {
+            problems.push((Problem::NoQuorum, if_new(Urgency::Immediate)));
+        } else {
+            for node in self.nodes().map(|node| node.id) {
+                if found.inquorate.contains(&node) {
+                    problems.push((Problem::NoVote(node), if_new(Urgency::Harmful)));
+                } else if found.without_vote.contains(&node) {
+                    problems.push((Problem::NoVote(node), Urgency::Aftermath));
                 }
             }
-        } else if self.has_loss {
-            problems.push((Problem::NoQuorum, Urgency::Immediate));
-        } else {
-            problems.push((Problem::NoQuorum, Urgency::Routine));
         }
-        for node in report.missing() {
-            let departed = self.departed(node);
-            let stopped = Problem::NodeStopped(node);
-            let has_shut_down = match departed {
-                Some(one) => {
-                    one.is_shut_down || one.how == Departure::Clean && now <= one.at.after(SHUTDOWN)
-                }
-                // The server has restarted since.
-                None => tracker.is_open(&stopped),
-            };
-            problems.push(if self.is_member(node) {
-                (Problem::NodeApart(node), urgency(departed))
-            } else if has_shut_down {
-                (stopped, Urgency::Orderly)
+        for &node in &found.apart {
+            let urgency = if self.departure(node) == Departure::Clean {
+                Urgency::Orderly
             } else {
-                (Problem::NodeMissing(node), urgency(departed))
+                urgency(self.departed(node))
+            };
+            problems.push((Problem::NodeApart(node), urgency));
+        }
+        for &node in &found.missing {
+            let has_shut_down = match self.departed(node) {
+                Some(one) => one.has_shut_down(now),
+                // The server has restarted since.
+                None => tracker.is_open(&Problem::NodeStopped(node)),
+            };
+            problems.push(if has_shut_down {
+                (Problem::NodeStopped(node), Urgency::Orderly)
+            } else {
+                (Problem::NodeMissing(node), urgency(self.departed(node)))
             });
         }
         problems
-    }
-
-    fn is_member(&self, node: NodeId) -> bool {
-        self.nodes().any(|one| one.membership.contains(&node))
     }
 
     fn nodes(&self) -> impl Iterator<Item = &NodeReport> {
@@ -146,25 +135,6 @@ impl ClusterView<'_> {
         }
     }
 
-    fn list(&self, nodes: impl IntoIterator<Item = NodeId>) -> String {
-        let names = self.names();
-        let subjects: Vec<_> = nodes
-            .into_iter()
-            .map(|node| Subject::node(&names, node))
-            .collect();
-        list(&subjects)
-    }
-
-    /// Whether a connected node does not see all the other connected nodes.
-    fn is_split_off(&self, node: NodeId) -> bool {
-        self.nodes()
-            .filter(|one| one.id == node && !one.membership.is_empty())
-            .any(|one| {
-                self.nodes()
-                    .any(|other| !one.membership.contains(&other.id))
-            })
-    }
-
     /// Says how the nodes of a lost cluster have left.
     fn last_contact(&self) -> String {
         let mut parts = Vec::new();
@@ -174,7 +144,7 @@ impl ClusterView<'_> {
             (Departure::Unknown, "disconnected"),
         ] {
             let matching = self.departed.iter().filter(|one| one.how == how);
-            let who = self.list(matching.map(|one| one.node));
+            let who = node_list(&self.names(), matching.map(|one| one.node));
             if !who.is_empty() {
                 parts.push(format!("{who} {verb}"));
             }
@@ -185,102 +155,97 @@ impl ClusterView<'_> {
         parts.join("; ")
     }
 
-    fn lasting(&self, problem: &Problem) -> Predicate {
-        match problem {
-            Problem::ClientRejected => is("rejecting connections from the cluster")
-                .with_detail(self.rejection.unwrap_or("the log has the reason")),
-            Problem::ClusterLost => {
-                has("lost all nodes, so the cluster may be down").with_detail(self.last_contact())
-            }
-            Problem::ClusterStopped => {
-                plain("shut", "down its quorum device cleanly").with_detail(self.last_contact())
-            }
-            Problem::NoQuorum => plain("sees", "no node with quorum"),
-            Problem::NodeStopped(_) => plain("shut", "down cleanly"),
-            Problem::NodeMissing(node) if self.departure(*node) == Departure::Silent => {
-                plain("stopped", "responding").with_detail(
-                    "no shutdown was announced, and the rest of the cluster has lost contact too",
-                )
-            }
-            Problem::NodeMissing(_) => is("down or cut off"),
-            Problem::NodeApart(node) if self.departure(*node) == Departure::Clean => {
-                is("in the cluster, but stopped corosync-qdevice")
-            }
-            Problem::NodeApart(_) => is("in the cluster, but not connected to this arbiter"),
-            Problem::NoVote(node) if self.is_split_off(*node) => {
-                is("cut off by a network split").with_detail("both sides still reach this arbiter")
-            }
-            Problem::NoVote(node)
-                if self.nodes().any(|one| one.id == *node && is_inquorate(one)) =>
-            {
-                has("no quorum")
-            }
-            Problem::NoVote(_)
-            | Problem::Fault(_)
-            | Problem::Status(_)
-            | Problem::ArbiterLost(_) => has("no vote from this arbiter"),
+    fn without_vote(&self, node: NodeId) -> Predicate {
+        if self.found.split_off.contains(&node) {
+            is("cut off by a network split").with_detail("both sides still reach this arbiter")
+        } else if self.found.inquorate.contains(&node) {
+            has("no quorum")
+        } else {
+            has("no vote from this arbiter")
         }
     }
 }
 
-fn is_inquorate(node: &NodeReport) -> bool {
-    node.quorate == Some(false)
+/// Whether the server needs a connected node to observe this problem.
+pub(super) fn is_hidden(problem: &Problem) -> bool {
+    Problem::ClusterLost.covers(problem) && problem.level() != HealthLevel::Gone
 }
 
 /// The server drops a silent node only after its lease has ended.
 fn urgency(departed: Option<&Departed>) -> Urgency {
     match departed {
-        Some(one) if one.how == Departure::Clean => Urgency::Orderly,
         Some(one) if one.how == Departure::Silent && one.is_new => Urgency::Harmful,
         Some(_) | None => Urgency::Routine,
     }
 }
 
 impl Wording for ClusterView<'_> {
-    fn subject(&self, problem: &Problem) -> Subject {
+    fn subject(&self, problem: &Problem) -> String {
+        let is_stopped = *problem == Problem::ClusterStopped && self.report.is_none();
         match problem.node() {
-            Some(node) => Subject::node(&self.names(), node),
-            None if *problem == Problem::ClusterStopped && self.report.is_none() => {
-                Subject::LastNode
-            }
-            None => Subject::ThisArbiter,
+            Some(node) => self.names().phrase(node),
+            None if is_stopped => "the last node".to_owned(),
+            None => "this arbiter".to_owned(),
         }
     }
 
-    fn predicate(&self, problem: &Problem, course: Course) -> Predicate {
+    fn phrases(&self, problem: &Problem) -> Phrases {
         match problem {
-            _ if course == Course::Lasting => self.lasting(problem),
-            Problem::ClientRejected => keeps("rejecting connections from the cluster"),
-            Problem::ClusterLost | Problem::ClusterStopped => keeps("losing all nodes"),
-            Problem::NoQuorum => keeps("seeing the connected nodes lose quorum"),
-            Problem::NodeMissing(_) => keeps("dropping out of the cluster"),
-            Problem::NodeStopped(_) => keeps("shutting down"),
-            Problem::NodeApart(_) => keeps("losing the connection to this arbiter"),
-            Problem::NoVote(_)
-            | Problem::Fault(_)
-            | Problem::Status(_)
-            | Problem::ArbiterLost(_) => keeps("losing the vote or quorum"),
+            Problem::ClientRejected => Phrases {
+                lasting: is("rejecting connections from the cluster")
+                    .with_detail(self.rejection.unwrap_or("the log has the reason")),
+                unstable: keeps("rejecting connections from the cluster"),
+                ended: is("no longer rejecting connections"),
+            },
+            Problem::ClusterLost | Problem::ClusterStopped => Phrases {
+                lasting: if problem.is_planned() {
+                    plain("shut", "down its quorum device cleanly")
+                } else {
+                    has("lost all nodes, so the cluster may be down")
+                }
+                .with_detail(&self.last_contact()),
+                unstable: keeps("losing all nodes"),
+                ended: is("in contact with the cluster again"),
+            },
+            Problem::NoQuorum | Problem::Fault(_) | Problem::ArbiterLost(_) => Phrases {
+                lasting: plain("sees", "no node with quorum"),
+                unstable: keeps("seeing the connected nodes lose quorum"),
+                ended: plain("sees", "a node with quorum again"),
+            },
+            Problem::NodeMissing(node) | Problem::NodeStopped(node) => Phrases {
+                lasting: if problem.is_planned() {
+                    plain("shut", "down cleanly")
+                } else if self.departure(*node) == Departure::Silent {
+                    plain("stopped", "responding").with_detail(NO_SHUTDOWN)
+                } else {
+                    is("down or cut off")
+                },
+                unstable: keeps("dropping out of the cluster"),
+                ended: is("connected to this arbiter again"),
+            },
+            Problem::NodeApart(node) => Phrases {
+                lasting: if self.departure(*node) == Departure::Clean {
+                    is("in the cluster, but stopped corosync-qdevice")
+                } else {
+                    is("in the cluster, but not connected to this arbiter")
+                },
+                unstable: keeps("losing the connection to this arbiter"),
+                ended: is("connected to this arbiter again"),
+            },
+            Problem::NoVote(node) => Phrases {
+                lasting: self.without_vote(*node),
+                unstable: keeps("losing the vote or quorum"),
+                ended: if self.found.lacks_quorum {
+                    is("still without quorum")
+                } else {
+                    has("the vote and quorum again")
+                },
+            },
         }
     }
 
-    fn recovery(&self, problem: &Problem) -> Predicate {
-        let is_removed = |node| self.nodes().all(|one| one.id != node);
-        match problem {
-            _ if problem.node().is_some_and(is_removed) => is("no longer configured"),
-            Problem::ClientRejected => is("no longer rejecting connections"),
-            Problem::ClusterLost | Problem::ClusterStopped => {
-                is("in contact with the cluster again")
-            }
-            Problem::NoQuorum => plain("sees", "a node with quorum again"),
-            Problem::NodeMissing(_) | Problem::NodeStopped(_) | Problem::NodeApart(_) => {
-                is("connected to this arbiter again")
-            }
-            _ if self.nodes().all(is_inquorate) => is("still without quorum"),
-            Problem::NoVote(_)
-            | Problem::Fault(_)
-            | Problem::Status(_)
-            | Problem::ArbiterLost(_) => has("the vote and quorum again"),
-        }
+    fn is_configured(&self, node: NodeId) -> bool {
+        self.nodes().any(|one| one.id == node)
     }
 
     fn advice(&self, problem: &Problem, course: Course, who: &str) -> String {
@@ -302,10 +267,10 @@ impl Wording for ClusterView<'_> {
             (Problem::NodeApart(_), Course::Unstable) => format!(
                 "check the network between {who} and this arbiter. {NO_REBOOT}"
             ),
-            (Problem::NoVote(node), _) if self.is_split_off(*node) => {
+            (Problem::NoVote(node), _) if self.found.split_off.contains(node) => {
                 "repair the network between the nodes (corosync-cfgtool -s on a node shows the links)".to_owned()
             }
-            (Problem::NoVote(_) | Problem::Fault(_) | Problem::Status(_) | Problem::ArbiterLost(_), _) => doctor(who),
+            (Problem::NoVote(_) | Problem::Fault(_) | Problem::ArbiterLost(_), _) => doctor(who),
         }
     }
 
@@ -314,22 +279,24 @@ impl Wording for ClusterView<'_> {
             return "Without the vote of an arbiter, services stop unless a majority of the nodes can still reach each other"
                 .to_owned();
         };
-        let quorate = self.nodes().filter(|node| !is_inquorate(node));
-        let quorate: Vec<NodeId> = quorate.map(|node| node.id).collect();
-        let (who, missing) = (self.list(quorate.clone()), report.missing());
+        let connected = self.nodes().map(|node| node.id);
+        let quorate: Vec<_> = connected
+            .filter(|id| !self.found.inquorate.contains(id))
+            .collect();
+        let (names, missing) = (self.names(), report.missing());
+        let who = node_list(&names, quorate.clone());
         match (quorate.len(), report.nodes.len() + missing.len()) {
             (0, _) if missing.is_empty() => "No node may run services".to_owned(),
             (0, _) => format!(
                 "The connected nodes must not run services, and this arbiter cannot tell whether the services are running on {}",
-                self.list(missing)
+                node_list(&names, missing)
             ),
             (1, 2) if self.nodes().all(|node| node.membership.len() == 2) => {
                 format!("The cluster has quorum, but can lose it if {who} fails")
             }
-            (1, 2) => format!(
-                "{} has quorum, but can lose it if {who} or this arbiter fails",
-                opening(&[Subject::node(&self.names(), quorate[0])])
-            ),
+            (1, 2) => opening(format!(
+                "{who} has quorum, but can lose it if {who} or this arbiter fails"
+            )),
             _ => format!(
                 "The cluster has quorum on {who}. Run corosync-qdevice-tool status there to see whether it would survive \
                  another failure"
@@ -341,3 +308,6 @@ impl Wording for ClusterView<'_> {
         cluster_condition(self.report)
     }
 }
+
+const NO_SHUTDOWN: &str =
+    "no shutdown was announced, and the rest of the cluster has lost contact too";

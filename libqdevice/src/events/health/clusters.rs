@@ -1,8 +1,9 @@
 //! Health events of the server, for each of its clusters.
 
-use super::tracker::{BOOT, OpenProblems};
-use super::urgency::Departure;
-use super::watched::{Contact, RECONNECTING, Watched};
+use super::tracker::{BOOT, StoredProblems};
+use super::troubles::Troubles;
+use super::urgency::{Departure, RECONNECTING};
+use super::watched::{Contact, Watched};
 use crate::base::{ClusterName, Millis, NodeId, StoredFault, Time, parse_stored};
 use crate::events::{Event, EventKind};
 use crate::report::checks::Finding;
@@ -47,7 +48,7 @@ pub struct KnownClusters {
 struct KnownCluster {
     name: String,
     name_hex: Option<String>,
-    open: Option<OpenProblems>,
+    open: Option<StoredProblems>,
     lost_since_ms: Option<Moment>,
     shut_down: bool,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -82,22 +83,26 @@ impl ClusterHealth {
                 };
                 health.lost.insert(name.clone(), loss);
             }
-            health.expect(now, &name, cluster.open);
-            health.schedule(&name, now.after(DELAY));
+            health.expect(now, &name, cluster.open, DELAY);
         }
         let room = MAX_KNOWN - health.clusters.len();
         for name in known.healthy.into_iter().take(room) {
-            let name = ClusterName::new(name);
-            health.expect(now, &name, None);
-            health.schedule(&name, now.after(RECONNECTING));
+            health.expect(now, &ClusterName::new(name), None, RECONNECTING);
         }
         health
     }
 
-    fn expect(&mut self, now: Time, name: &ClusterName, open: Option<OpenProblems>) {
-        self.clusters
-            .entry(name.clone())
-            .or_insert_with(|| Box::new(Watched::restored(now, open)));
+    /// Adds a stored cluster, and checks it after `delay`.
+    fn expect(
+        &mut self,
+        now: Time,
+        name: &ClusterName,
+        open: Option<StoredProblems>,
+        delay: Millis,
+    ) {
+        let entry = self.clusters.entry(name.clone());
+        let watched = entry.or_insert_with(|| Box::new(Watched::restored(now, open)));
+        watched.schedule(name, now.after(delay), &mut self.checks);
     }
 
     /// Whether [`take_unsaved`](Self::take_unsaved) has ever returned the clusters.
@@ -128,7 +133,7 @@ impl ClusterHealth {
             .filter(|(name, watched)| watched.is_known() && is_storable(name));
         for (name, watched) in known.take(MAX_KNOWN) {
             let loss = self.lost.get(name);
-            match (name.to_text(), watched.tracker().open_problems(), loss) {
+            match (name.to_text(), watched.tracker().stored(), loss) {
                 ((name, None), None, None) => healthy.push(name),
                 ((name, name_hex), open, _) => others.push(KnownCluster {
                     name,
@@ -189,6 +194,26 @@ impl ClusterHealth {
             }
         };
         self.unstable.iter().take(MAX_KNOWN).map(report).collect()
+    }
+
+    /// Returns the problems of all clusters for the mail. `report_of` is as in [`check_next`](Self::check_next).
+    pub fn troubles<'a>(
+        &'a self,
+        now: Time,
+        report_of: impl Fn(&ClusterName) -> Option<ClusterReport> + 'a,
+    ) -> Troubles<'a> {
+        let troubled = self.clusters.iter().filter(|(_, one)| !one.is_clear());
+        Troubles {
+            trackers: troubled.map(|(name, one)| (name, one.tracker())).collect(),
+            describe: Box::new(move |name, tracker| {
+                let report = report_of(name);
+                let contact = Contact {
+                    report: report.as_ref(),
+                    is_shut_down: self.lost.get(name).is_some_and(|loss| loss.is_shut_down),
+                };
+                self.clusters[name].event(tracker.summary(now), name, contact)
+            }),
+        }
     }
 
     /// Returns when to call [`check_next`](Self::check_next).
@@ -267,10 +292,7 @@ impl ClusterHealth {
                 self.remove(&name);
             }
         }
-        Some(Event {
-            cluster: Some(name),
-            ..event?
-        })
+        event
     }
 
     fn check(
@@ -289,17 +311,13 @@ impl ClusterHealth {
             Some(loss) => loss.is_shut_down,
             None => last_departure == Some(Departure::Clean),
         };
-        let before = (watched.is_known(), watched.tracker().open_problems());
-        let (event, unstable) = watched.check(
-            now,
-            name,
-            match report {
-                Some(report) => Contact::Connected(report),
-                None if is_shut_down => Contact::ShutDown,
-                None => Contact::Lost,
-            },
-        );
-        self.is_unsaved |= before != (watched.is_known(), watched.tracker().open_problems());
+        let before = (watched.is_known(), watched.tracker().stored());
+        let contact = Contact {
+            report,
+            is_shut_down,
+        };
+        let (event, unstable) = watched.check(now, name, contact);
+        self.is_unsaved |= before != (watched.is_known(), watched.tracker().stored());
         match unstable {
             Some(finding) => self.unstable.insert(name.clone(), finding),
             None => self.unstable.remove(name),

@@ -2,48 +2,25 @@
 
 use crate::base::{NodeId, NodeNames};
 
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Subject {
-    /// The name of a node, which keeps its case at the start of a sentence.
-    Name(String),
-    Number(NodeId),
-    ThisArbiter,
-    LastNode,
-}
-
-impl Subject {
-    pub(super) fn node(names: &NodeNames, node: NodeId) -> Self {
-        match names.unique(node) {
-            Some(_) => Self::Name(names.phrase(node)),
-            None => Self::Number(node),
-        }
-    }
-
-    fn text(&self) -> String {
-        match self {
-            Self::Name(name) => name.clone(),
-            Self::Number(node) => format!("node {node}"),
-            Self::ThisArbiter => "this arbiter".to_owned(),
-            Self::LastNode => "the last node".to_owned(),
-        }
-    }
-}
-
 /// Joins subjects with "and". A long list is cut, so that it fits into the subject line of a mail.
-pub(super) fn list(subjects: &[Subject]) -> String {
-    let names: Vec<String> = subjects.iter().map(Subject::text).collect();
-    match &names[..] {
+pub(super) fn list(subjects: &[String]) -> String {
+    match subjects {
         [] => String::new(),
         [only] => only.clone(),
-        [first, second, _, _, ..] => format!("{first}, {second} and {} others", names.len() - 2),
+        [first, second, _, _, ..] => format!("{first}, {second} and {} others", subjects.len() - 2),
         [some @ .., last] => format!("{} and {last}", some.join(", ")),
     }
 }
 
-/// Returns the [`list`] for the start of a sentence.
-pub(super) fn opening(subjects: &[Subject]) -> String {
-    let mut text = list(subjects);
-    if !matches!(subjects.first(), Some(Subject::Name(_)) | None) {
+/// Returns the [`list`] of these nodes.
+pub(super) fn node_list(names: &NodeNames, nodes: impl IntoIterator<Item = NodeId>) -> String {
+    let subjects: Vec<_> = nodes.into_iter().map(|node| names.phrase(node)).collect();
+    list(&subjects)
+}
+
+/// Capitalises a text for the start of a sentence, unless it begins with the name of a node.
+pub(super) fn opening(mut text: String) -> String {
+    if matches!(text.split(' ').next(), Some("node" | "this" | "the")) {
         text[..1].make_ascii_uppercase();
     }
     text
@@ -55,35 +32,29 @@ pub(super) struct Predicate {
     /// Singular and plural.
     verb: [&'static str; 2],
     rest: String,
-    detail: Option<String>,
+    /// A remark with its parentheses, which the summary omits. It is empty if there is none.
+    detail: String,
 }
 
 impl Predicate {
     fn new(verb: [&'static str; 2], rest: impl Into<String>) -> Self {
-        Self {
-            verb,
-            rest: rest.into(),
-            detail: None,
-        }
+        let (rest, detail) = (rest.into(), String::new());
+        Self { verb, rest, detail }
     }
 
-    /// Adds a remark in parentheses, which the summary omits.
-    pub(super) fn with_detail(self, detail: impl Into<String>) -> Self {
-        Self {
-            detail: Some(detail.into()),
-            ..self
-        }
+    pub(super) fn with_detail(mut self, detail: &str) -> Self {
+        self.detail = format!(" ({detail})");
+        self
     }
 
-    pub(super) fn short(&self, subjects: usize) -> String {
-        format!("{} {}", self.verb[usize::from(subjects > 1)], self.rest)
+    /// Returns the sentence about these subjects, without the remark.
+    pub(super) fn short(&self, subjects: &[String]) -> String {
+        let verb = self.verb[usize::from(subjects.len() > 1)];
+        format!("{} {verb} {}", list(subjects), self.rest)
     }
 
-    pub(super) fn full(&self, subjects: usize) -> String {
-        match &self.detail {
-            Some(detail) => format!("{} ({detail})", self.short(subjects)),
-            None => self.short(subjects),
-        }
+    pub(super) fn full(&self, subjects: &[String]) -> String {
+        self.short(subjects) + &self.detail
     }
 }
 

@@ -3,15 +3,15 @@
 use super::message::{event, last_event, unstable_finding};
 use super::node_view::{Link, NodeView};
 use super::peers::Peers;
-use super::tracker::{OpenProblems, Tracker};
+use super::tracker::{StoredProblems, Tracker};
 use crate::base::{Change, NodeId, ServerLoss, StoredFault, Time, parse_stored};
 use crate::client::{Notice, Reason};
 use crate::events::Event;
 use crate::report::checks::Finding;
-use crate::report::{DeviceReport, Diagnosis, HealthLevel, Problem};
+use crate::report::{DeviceReport, Diagnosis, HealthLevel};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
-use std::mem::{replace, take};
+use std::mem::take;
 
 /// The open problems of a node.
 #[derive(Debug, Clone, Default)]
@@ -33,7 +33,7 @@ pub struct NodeProblems {
     version: u64,
     cluster: String,
     node: NodeId,
-    open: Option<OpenProblems>,
+    open: Option<StoredProblems>,
 }
 
 impl NodeProblems {
@@ -55,14 +55,14 @@ impl NodeHealth {
         self.stored = stored;
     }
 
-    /// Returns the open problems, if they have changed since the last call.
-    pub fn take_unsaved(&mut self) -> Option<NodeProblems> {
-        take(&mut self.is_unsaved).then(|| self.stored.clone())
+    /// Whether the open problems have changed since the last call.
+    pub fn take_changed(&mut self) -> bool {
+        take(&mut self.is_unsaved)
     }
 
-    /// Returns the open problems. `None` before the first report.
+    /// Returns the open problems. `None` if neither a report nor a file has provided them yet.
     pub fn stored(&self) -> Option<NodeProblems> {
-        self.tracker.is_some().then(|| self.stored.clone())
+        (self.stored.version == VERSION).then(|| self.stored.clone())
     }
 
     /// Returns the absent nodes that have shut down cleanly.
@@ -82,6 +82,7 @@ impl NodeHealth {
             old: self.level(),
             new: HealthLevel::Ok,
         };
+        self.tracker = None;
         let text = "The quorum device is being removed from this node, so its alarms are closed and no more will follow";
         last_event(level, "removed", text.to_owned())
     }
@@ -138,31 +139,56 @@ impl NodeHealth {
         self.tracker.as_ref()?.next_deadline()
     }
 
-    /// Handles the current report. Returns the event, if one is due.
-    pub(in crate::events) fn update(&mut self, now: Time, report: &DeviceReport) -> Option<Event> {
-        let (stored, is_first) = (&self.stored, self.tracker.is_none());
-        let tracker = self.tracker.get_or_insert_with(|| {
-            let is_own = stored.is_of(&report.cluster, report.node);
-            Tracker::new(now, if is_own { stored.open.clone() } else { None })
-        });
-        self.peers.set_absent(now, &report.absent());
-        let view = NodeView {
+    /// Returns the tracker, unless an all-clear would be true.
+    pub(in crate::events) fn troubled(&self) -> Option<&Tracker> {
+        self.tracker.as_ref().filter(|tracker| !tracker.is_clear())
+    }
+
+    /// Describes the open problems of the [tracker](Self::troubled) as they are now.
+    pub(in crate::events) fn describe(
+        &self,
+        now: Time,
+        tracker: &Tracker,
+        report: &DeviceReport,
+    ) -> Event {
+        event(&tracker.summary(now), &self.view(report))
+    }
+
+    fn view<'a>(&'a self, report: &'a DeviceReport) -> NodeView<'a> {
+        NodeView {
             report,
             diagnosis: Diagnosis::of(report, None),
             peers: &self.peers,
             links: &self.links,
-            was_quorate: replace(&mut self.was_quorate, report.quorate),
-        };
-        let problems = view.problems(now, tracker);
-        self.shut_down = problems
-            .iter()
-            .map(|(problem, _)| problem)
-            .filter(|problem| problem.is_planned())
-            .filter_map(Problem::node)
-            .collect();
-        let announcement = tracker.update(now, &problems);
-        self.unstable = unstable_finding(tracker.unstable(now), &view);
-        let open = tracker.open_problems();
+            was_quorate: self.was_quorate,
+        }
+    }
+
+    /// Handles the current report. Returns the event, if one is due.
+    pub(in crate::events) fn update(&mut self, now: Time, report: &DeviceReport) -> Option<Event> {
+        let is_first = self.tracker.is_none();
+        let mut tracker = self.tracker.take().unwrap_or_else(|| {
+            let is_own = self.stored.is_of(&report.cluster, report.node);
+            Tracker::new(
+                now,
+                if is_own {
+                    self.stored.open.clone()
+                } else {
+                    None
+                },
+            )
+        });
+        self.peers.set_absent(now, &report.absent());
+        let view = self.view(report);
+        let problems = view.problems(now, &tracker);
+        let event = tracker
+            .update(now, &problems)
+            .map(|news| event(&news, &view));
+        self.unstable = unstable_finding(tracker.flapping(now), &view);
+        let planned = problems.iter().filter(|(problem, _)| problem.is_planned());
+        self.shut_down = planned.filter_map(|(problem, _)| problem.node()).collect();
+        self.was_quorate = report.quorate;
+        let open = tracker.stored();
         if is_first || open != self.stored.open {
             self.is_unsaved = true;
             self.stored = NodeProblems {
@@ -172,6 +198,7 @@ impl NodeHealth {
                 open,
             };
         }
-        Some(event(&announcement?, &view))
+        self.tracker = Some(tracker);
+        event
     }
 }

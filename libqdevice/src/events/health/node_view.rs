@@ -1,14 +1,15 @@
 //! The problems of a node's diagnosis in the light of how they began, and their wording in an alarm.
 
 use super::entry::Course;
-use super::grammar::{Predicate, Subject, has, is, keeps, list, opening, plain};
-use super::message::{NO_REBOOT, Wording, after_shutdown};
+use super::grammar::{Predicate, has, is, keeps, node_list, opening, plain};
+use super::message::{NO_REBOOT, Phrases, Wording, after_shutdown};
 use super::peers::Peers;
 use super::tracker::Tracker;
 use super::urgency::{Departure, SETTLING, Urgency};
 use crate::base::{NodeId, NodeState, ServerLoss, Time, Vote};
 use crate::report::{
-    BackingServer, Condition, DeviceReport, Diagnosis, HealthState, Problem, node_condition,
+    BROKEN_LINK_FIX, BackingServer, Condition, DeviceReport, Diagnosis, HealthState, Problem,
+    node_condition,
 };
 use std::collections::BTreeMap;
 
@@ -50,6 +51,10 @@ impl NodeView<'_> {
     }
 
     /// Adds what a report cannot show: how a problem has begun. `None` if this node has caused it on purpose.
+    #[expect(
+        clippy::wildcard_enum_match_arm,
+        reason = "a node has no further evidence about its other problems"
+    )]
     fn assess(&self, now: Time, problem: Problem, tracker: &Tracker) -> Option<(Problem, Urgency)> {
         let urgency = match &problem {
             Problem::NodeMissing(node) => return Some(self.of_absent(*node, tracker)),
@@ -57,13 +62,7 @@ impl NodeView<'_> {
             Problem::NodeApart(node) => self.of_apart(now, *node),
             Problem::NoQuorum if self.was_quorate => Urgency::Immediate,
             Problem::NoVote(_) => Urgency::Aftermath,
-            Problem::NodeStopped(_) | Problem::ClusterStopped | Problem::Status(_) => {
-                Urgency::Orderly
-            }
-            Problem::NoQuorum
-            | Problem::Fault(_)
-            | Problem::ClusterLost
-            | Problem::ClientRejected => Urgency::Routine,
+            _ => Urgency::Routine,
         };
         Some((problem, urgency))
     }
@@ -77,7 +76,10 @@ impl NodeView<'_> {
                 return Some((Problem::NoVote(report.node), Urgency::Aftermath));
             }
             Some(Link::Left) => return None,
+            Some(Link::Stopped) if self.is_rejected_by(host) => Urgency::Suspect,
             Some(Link::Stopped) => Urgency::Orderly,
+            // Only the next attempt to connect shows whether the arbiter has stopped.
+            Some(Link::Lost(ServerLoss::Closed)) => Urgency::Routine,
             Some(Link::Lost(_)) if self.server(host)?.vote != Vote::Ack => Urgency::Harmful,
             Some(Link::Lost(_) | Link::UpSince(_)) | None => Urgency::Routine,
         };
@@ -122,13 +124,7 @@ impl NodeView<'_> {
     }
 
     fn absent_names(&self) -> String {
-        let (names, absent) = (self.report.names(), self.report.absent());
-        list(
-            &absent
-                .iter()
-                .map(|id| Subject::node(&names, *id))
-                .collect::<Vec<_>>(),
-        )
+        node_list(&self.report.names(), self.report.absent())
     }
 
     fn server(&self, host: &str) -> Option<BackingServer> {
@@ -158,7 +154,7 @@ impl NodeView<'_> {
     fn fault(&self, state: HealthState) -> Predicate {
         let fault = is(format!("in state {}", state.word()));
         match self.diagnosis.describe(&Problem::Fault(state)) {
-            Some(finding) => fault.with_detail(finding.text),
+            Some(finding) => fault.with_detail(&finding.text),
             None => fault,
         }
     }
@@ -170,34 +166,14 @@ impl NodeView<'_> {
         })
     }
 
-    /// Whether nodes are absent, and nothing shows that the fault is on their side.
-    fn may_be_isolated(&self) -> bool {
-        !self.have_others_stopped() && (self.diagnosis.is_cut_off() || self.is_quorum_outdated())
-    }
-
-    fn lasting(&self, problem: &Problem) -> Predicate {
-        match problem {
-            Problem::Fault(state) | Problem::Status(state) => self.fault(*state),
-            Problem::ArbiterLost(host) => self.arbiter_loss(host),
-            Problem::ClientRejected
-            | Problem::ClusterLost
-            | Problem::ClusterStopped
-            | Problem::NoQuorum => has("no quorum"),
-            Problem::NodeMissing(_) if !self.report.quorate || self.diagnosis.is_cut_off() => {
-                is("unreachable from here")
-            }
-            Problem::NodeMissing(node) if self.peers.departure(*node) == Departure::Silent => {
-                plain("stopped", "responding").with_detail(
-                    "no shutdown was announced, so this may be a crash or a network split",
-                )
-            }
-            Problem::NodeMissing(_) => is("down or cut off"),
-            Problem::NodeStopped(_) => plain("shut", "down cleanly"),
-            Problem::NodeApart(node) if self.peers.has_ended(*node) => {
-                is("in the cluster, but without a running corosync-qdevice")
-            }
-            Problem::NodeApart(_) => is("in the cluster, but not connected to the arbiter"),
-            Problem::NoVote(_) => has("no vote from the arbiter"),
+    fn absence(&self, node: NodeId) -> Predicate {
+        if !self.report.quorate || self.diagnosis.is_cut_off() {
+            is("unreachable from here")
+        } else if self.peers.departure(node) == Departure::Silent {
+            plain("stopped", "responding")
+                .with_detail("no shutdown was announced, so this may be a crash or a network split")
+        } else {
+            is("down or cut off")
         }
     }
 
@@ -262,55 +238,68 @@ fn arbiter(host: &str) -> String {
 }
 
 impl Wording for NodeView<'_> {
-    fn subject(&self, problem: &Problem) -> Subject {
+    fn subject(&self, problem: &Problem) -> String {
         let node = problem.node().unwrap_or(self.report.node);
-        Subject::node(&self.report.names(), node)
+        self.report.names().phrase(node)
     }
 
-    fn predicate(&self, problem: &Problem, course: Course) -> Predicate {
+    fn phrases(&self, problem: &Problem) -> Phrases {
         match problem {
-            _ if course == Course::Lasting => self.lasting(problem),
-            Problem::Fault(state) | Problem::Status(state) => {
-                keeps(format!("returning to state {}", state.word()))
-            }
-            Problem::ArbiterLost(host) => {
-                keeps(format!("losing the connection to {}", arbiter(host)))
-            }
-            Problem::ClientRejected
-            | Problem::ClusterLost
-            | Problem::ClusterStopped
-            | Problem::NoQuorum => keeps("losing quorum"),
-            Problem::NodeMissing(_) => keeps("dropping out of the cluster"),
-            Problem::NodeStopped(_) => keeps("shutting down"),
-            Problem::NodeApart(_) => keeps("losing the connection to the arbiter"),
-            Problem::NoVote(_) => keeps("losing the vote of the arbiter"),
-        }
-    }
-
-    fn recovery(&self, problem: &Problem) -> Predicate {
-        let is_removed = |node| self.report.configured.iter().all(|one| one.id != node);
-        match problem {
-            _ if problem.node().is_some_and(is_removed) => is("no longer configured"),
-            Problem::Fault(state) | Problem::Status(state) => {
-                is(format!("no longer in state {}", state.word()))
-            }
-            Problem::ArbiterLost(host) => match self.server(host) {
-                Some(server) if server.is_connected() || server.counts => {
-                    has(format!("reconnected to {}", arbiter(host)))
-                }
-                Some(_) | None => plain("no longer uses", arbiter(host)),
+            Problem::Fault(state) => Phrases {
+                lasting: self.fault(*state),
+                unstable: keeps(format!("returning to state {}", state.word())),
+                ended: is(format!("no longer in state {}", state.word())),
+            },
+            Problem::ArbiterLost(host) => Phrases {
+                lasting: self.arbiter_loss(host),
+                unstable: keeps(format!("losing the connection to {}", arbiter(host))),
+                ended: match self.server(host) {
+                    Some(server) if server.is_connected() || server.counts => {
+                        has(format!("reconnected to {}", arbiter(host)))
+                    }
+                    Some(_) | None => plain("no longer uses", arbiter(host)),
+                },
             },
             Problem::ClientRejected
             | Problem::ClusterLost
             | Problem::ClusterStopped
-            | Problem::NoQuorum => has("quorum again"),
-            Problem::NodeMissing(_) | Problem::NodeStopped(_) => {
-                is("reachable in the cluster again")
-            }
-            Problem::NodeApart(_) => is("connected to the arbiter again"),
-            Problem::NoVote(_) if self.report.cast.vote == Vote::Ack => has("the vote again"),
-            Problem::NoVote(_) => plain("still has", "no vote"),
+            | Problem::NoQuorum => Phrases {
+                lasting: has("no quorum"),
+                unstable: keeps("losing quorum"),
+                ended: has("quorum again"),
+            },
+            Problem::NodeMissing(node) | Problem::NodeStopped(node) => Phrases {
+                lasting: if problem.is_planned() {
+                    plain("shut", "down cleanly")
+                } else {
+                    self.absence(*node)
+                },
+                unstable: keeps("dropping out of the cluster"),
+                ended: is("reachable in the cluster again"),
+            },
+            Problem::NodeApart(node) => Phrases {
+                lasting: if self.peers.has_ended(*node) {
+                    is("in the cluster, but without a running corosync-qdevice")
+                } else {
+                    is("in the cluster, but not connected to the arbiter")
+                },
+                unstable: keeps("losing the connection to the arbiter"),
+                ended: is("connected to the arbiter again"),
+            },
+            Problem::NoVote(_) => Phrases {
+                lasting: has("no vote from the arbiter"),
+                unstable: keeps("losing the vote of the arbiter"),
+                ended: if self.report.cast.vote == Vote::Ack {
+                    has("the vote again")
+                } else {
+                    plain("still has", "no vote")
+                },
+            },
         }
+    }
+
+    fn is_configured(&self, node: NodeId) -> bool {
+        self.report.configured.iter().any(|one| one.id == node)
     }
 
     fn advice(&self, problem: &Problem, course: Course, who: &str) -> String {
@@ -319,12 +308,13 @@ impl Wording for NodeView<'_> {
             (Problem::NoVote(_), _) if !self.have_others_stopped() => format!(
                 "check the network between the nodes (corosync-cfgtool -s on each node shows its links). For details, {doctor}"
             ),
-            (Problem::Fault(_) | Problem::Status(_) | Problem::NoVote(_), _) => doctor,
+            (Problem::Fault(HealthState::RingStalled), _) => BROKEN_LINK_FIX.to_owned(),
+            (Problem::Fault(_) | Problem::NoVote(_), _) => doctor,
             (Problem::ArbiterLost(host), _) if self.is_rejected_by(host) => format!(
                 "{doctor} to check the certificates, the clocks and the settings. {NO_REBOOT}"
             ),
             _ if !self.report.quorate && course == Course::Lasting => self.advice_without_quorum(),
-            _ if self.may_be_isolated() => format!(
+            _ if self.diagnosis.is_cut_off() && !self.have_others_stopped() => format!(
                 "check the network connection of {} first, then the network between the nodes (corosync-cfgtool -s shows the links) \
                  and the state of {}",
                 self.own_name(),
@@ -370,8 +360,8 @@ impl Wording for NodeView<'_> {
                 format!("{stops}, and it cannot tell whether they are running on {absent}")
             };
         }
-        let this_node = opening(&[Subject::node(&report.names(), report.node)]);
-        if self.is_quorum_outdated() {
+        let this_node = opening(own);
+        if self.is_quorum_outdated() || report.ring_stalled {
             return format!("{this_node} cannot tell yet whether it will keep its quorum");
         }
         let holder = if absent.is_empty() {

@@ -1,10 +1,10 @@
-//! Decides when problems are announced. Starts, updates and short outages announce nothing.
+//! Decides when problems are announced, so that starts, updates and short outages cause no event.
 //!
-//! A problem is *present* while the daemon observes it, and *open* from its announcement until its all-clear. A link that
-//! flaps causes five messages: the alarm, its all-clear, the second alarm, "unstable", and the final all-clear.
+//! A problem is *present* while the daemon observes it, and *open* from its announcement until its all-clear.
 
-use super::entry::{Course, Entry, PERIOD};
-use super::urgency::{SETTLING, Urgency};
+use super::entry::{Course, Entry};
+use super::recurrence::{Recurrence, STAY};
+use super::urgency::{RECONNECTING, Urgency};
 use crate::base::{Change, Millis, Time};
 use crate::report::{HealthLevel, Problem};
 use serde::{Deserialize, Serialize};
@@ -12,69 +12,110 @@ use std::mem::{replace, take};
 
 /// The recent problems of a node or a cluster.
 #[derive(Debug, Clone)]
-pub(super) struct Tracker {
+pub(in crate::events) struct Tracker {
     level: HealthLevel,
     /// Ordered by problem.
     entries: Vec<Entry>,
-    /// Since when some unannounced problem has been present. One timer serves them all, so that problems that begin together
-    /// share a message, and problems that alternate cannot delay it for ever.
+    /// Since when some unannounced problem has been present. All problems share this timer, so that those that begin together
+    /// share an event, and those that alternate cannot delay it for ever.
     troubled_since: Option<Time>,
     /// When a problem last began or ended.
     changed_at: Time,
     /// End of the time that the machines get to boot. It ends early when no unannounced problem is left.
     grace_until: Time,
-    /// Whether the last message came from an earlier process.
+    /// Whether the last event came from an earlier process.
     has_restarted: bool,
 }
 
-/// Contents of one message.
+/// Contents of one event.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Announcement {
     pub(super) level: Change<HealthLevel>,
-    /// Problems that are new, or have changed their course.
-    pub(super) raised: Vec<(Problem, Course)>,
-    pub(super) unchanged: Vec<(Problem, Course)>,
+    /// All open problems, beginning with the worst one.
+    pub(super) open: Vec<(Problem, Course)>,
+    /// The open problems that are new, or have changed their course.
+    pub(super) raised: Vec<Problem>,
     pub(super) cleared: Vec<(Problem, Course)>,
-    /// Whole minutes since the last of the cleared problems ended.
-    pub(super) quiet_minutes: u64,
+    /// How long the problems must stay away, or have done so, to get their all-clear.
+    pub(super) hold: Millis,
+    /// Whether the only news is that planned work has begun or ended.
+    pub(super) is_routine: bool,
     pub(super) has_restarted: bool,
 }
 
 /// The part of a tracker that survives a restart.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct OpenProblems {
+pub(super) struct StoredProblems {
     level: HealthLevel,
     problems: Vec<(Problem, Course)>,
     /// Problems that 4.0.0-rc.7 does not know. In the list above, they would make it reject the whole file after a rollback.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     newer_problems: Vec<(Problem, Course)>,
+    /// The open problems that a clean stop has caused.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    planned: Vec<Problem>,
+    /// This is stored because a node that keeps losing its quorum is fenced each time.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    history: Vec<(Problem, Recurrence)>,
 }
 
 impl Tracker {
-    /// Creates the tracker of a daemon that starts at `now`. Stored problems count as present until the first update.
-    pub(super) fn new(now: Time, stored: Option<OpenProblems>) -> Self {
+    /// Creates the tracker of a daemon that starts at `now`.
+    pub(super) fn new(now: Time, stored: Option<StoredProblems>) -> Self {
         let mut tracker = Self {
             level: HealthLevel::Starting,
             entries: Vec::new(),
             troubled_since: None,
             changed_at: now,
             grace_until: now.after(BOOT),
-            has_restarted: stored.is_some(),
+            has_restarted: false,
         };
         let Some(stored) = stored else {
             return tracker;
         };
+        for (problem, history) in stored.history {
+            tracker.entry(now, &problem, history);
+        }
         for (problem, course) in stored.problems.into_iter().chain(stored.newer_problems) {
-            tracker.level = stored.level;
-            if let Some(entry) = tracker.entry(now, &problem) {
-                entry.restore(course);
+            (tracker.level, tracker.has_restarted) = (stored.level, true);
+            if let Some(entry) = tracker.entry(now, &problem, Recurrence::default()) {
+                entry.reopen(course, &stored.planned);
             }
         }
         tracker
     }
 
+    /// Returns `None` if there is nothing to remember.
+    pub(super) fn stored(&self) -> Option<StoredProblems> {
+        let mut stored = StoredProblems {
+            level: self.level,
+            problems: Vec::new(),
+            newer_problems: Vec::new(),
+            planned: Vec::new(),
+            history: Vec::new(),
+        };
+        for entry in &self.entries {
+            let (problem, history) = (entry.problem(), entry.history());
+            if history.is_recurring() {
+                stored.history.push((problem.clone(), history.clone()));
+            }
+            let Some(course) = entry.announced() else {
+                continue;
+            };
+            if matches!(problem, Problem::ClientRejected | Problem::ClusterStopped) {
+                stored.newer_problems.push((problem.clone(), course));
+            } else {
+                stored.problems.push((problem.clone(), course));
+            }
+            if entry.is_planned() {
+                stored.planned.push(problem.clone());
+            }
+        }
+        (self.level > HealthLevel::Ok || !stored.history.is_empty()).then_some(stored)
+    }
+
     /// Returns since when the same problems have been present.
-    pub(super) const fn steady_since(&self) -> Time {
+    pub(in crate::events) const fn steady_since(&self) -> Time {
         self.changed_at
     }
 
@@ -83,27 +124,32 @@ impl Tracker {
         self.level
     }
 
-    /// Returns `None` if no problem is open.
-    pub(super) fn open_problems(&self) -> Option<OpenProblems> {
-        if !self.entries.iter().any(Entry::is_open) {
-            return None;
-        }
-        let (newer_problems, problems) = self
-            .entries
-            .iter()
-            .filter_map(|entry| Some((entry.problem().clone(), entry.announced()?)))
-            .partition(|(problem, _)| {
-                matches!(problem, Problem::ClientRejected | Problem::ClusterStopped)
-            });
-        Some(OpenProblems {
-            level: self.level,
-            problems,
-            newer_problems,
-        })
+    /// Whether an all-clear would be true now.
+    pub(super) fn is_clear(&self) -> bool {
+        self.level == HealthLevel::Ok && self.troubled_since.is_none()
+    }
+
+    /// Whether the open problems describe the present. That is not so while an alarm or the all-clear is about to be announced.
+    pub(in crate::events) fn is_settled(&self, now: Time) -> bool {
+        self.troubled_since.is_none() && !self.current(now).is_empty()
+    }
+
+    /// Returns the open problems that are present or are expected to return, beginning with the worst one.
+    pub(in crate::events) fn current(&self, now: Time) -> Vec<&Entry> {
+        let is_current = |entry: &&Entry| entry.is_open() && entry.level(now).is_some();
+        let mut current: Vec<&Entry> = self.entries.iter().filter(is_current).collect();
+        current.sort_by_key(|entry| (entry.is_planned(), !entry.is_present()));
+        current
+    }
+
+    /// Returns the [current](Self::current) problems with their course.
+    pub(in crate::events) fn current_problems(&self, now: Time) -> Vec<(Problem, Course)> {
+        let with_course = |entry: &Entry| (entry.problem().clone(), entry.course(now));
+        self.current(now).into_iter().map(with_course).collect()
     }
 
     /// Whether a problem has been announced, and its all-clear has not.
-    pub(super) fn is_open(&self, problem: &Problem) -> bool {
+    pub(in crate::events) fn is_open(&self, problem: &Problem) -> bool {
         self.entries
             .iter()
             .any(|entry| entry.is_open() && entry.problem() == problem)
@@ -121,12 +167,31 @@ impl Tracker {
         self.ongoing().any(|ongoing| ongoing == problem)
     }
 
-    /// Returns the problems that keep returning, whether or not they are present.
-    pub(super) fn unstable(&self, now: Time) -> impl Iterator<Item = &Problem> {
+    /// Returns the problems that keep returning within minutes, whether or not they are present.
+    pub(super) fn flapping(&self, now: Time) -> impl Iterator<Item = &Problem> {
         self.entries
             .iter()
-            .filter(move |entry| entry.course(now) == Course::Unstable)
+            .filter(move |one| one.history().is_flapping() && one.course(now) == Course::Unstable)
             .map(Entry::problem)
+    }
+
+    /// Describes the open problems as they are now, as if they were all new.
+    pub(super) fn summary(&self, now: Time) -> Announcement {
+        let current = self.current(now);
+        let levels = current.iter().filter_map(|entry| entry.level(now));
+        let holds = current.iter().map(|entry| entry.history().hold());
+        Announcement {
+            level: Change {
+                old: self.level,
+                new: levels.max().unwrap_or(HealthLevel::Ok),
+            },
+            open: self.current_problems(now),
+            raised: current.iter().map(|one| one.problem().clone()).collect(),
+            cleared: Vec::new(),
+            hold: holds.max().unwrap_or(Millis(0)),
+            is_routine: false,
+            has_restarted: false,
+        }
     }
 
     /// Delays new problems until `end`, because machines are booting or reconnecting.
@@ -138,110 +203,72 @@ impl Tracker {
     pub(super) fn next_deadline(&self) -> Option<Time> {
         self.entries
             .iter()
-            .flat_map(|entry| [entry.counts_at(self.grace_until), entry.expires_at()])
-            .chain([self.message_due_at()])
+            .flat_map(|entry| [entry.fails_at(self.grace_until), entry.forget_at()])
+            .chain([self.event_due_at()])
             .flatten()
             .min()
     }
 
-    /// Handles the problems that are present now. Returns the message, if one is due.
+    /// Handles the problems that are present now. Returns the announcement, if one is due.
     pub(super) fn update(
         &mut self,
         now: Time,
         present: &[(Problem, Urgency)],
     ) -> Option<Announcement> {
         self.observe(now, present);
-        let is_newly_unstable = self.mark_unstable();
-        if self.entries.iter().any(Entry::is_unannounced) {
+        let is_unannounced = |entry: &Entry| entry.is_present() && !entry.is_open();
+        if self.entries.iter().any(is_unannounced) {
             self.troubled_since.get_or_insert(now);
         } else {
             self.troubled_since = None;
             self.grace_until = self.grace_until.min(now);
         }
         let is_first_ok = self.level == HealthLevel::Starting && self.troubled_since.is_none();
-        let is_due = self.message_due_at().is_some_and(|at| at <= now);
-        let announcement = if is_newly_unstable || is_first_ok || is_due {
-            self.announce(now)
-        } else {
-            None
-        };
-        self.entries
-            .retain(|entry| entry.expires_at().is_none_or(|at| now < at));
+        let is_due = is_first_ok || self.event_due_at().is_some_and(|at| at <= now);
+        let announcement = if is_due { self.announce(now) } else { None };
+        self.entries.retain_mut(|entry| entry.forget(now));
         // The server has a tracker for each of thousands of clusters.
         self.entries.shrink_to_fit();
         announcement
     }
 
     fn observe(&mut self, now: Time, present: &[(Problem, Urgency)]) {
+        if self.entries.len() >= MAX_ENTRIES {
+            self.entries.retain(|one| one.is_present() || one.is_open());
+        }
         for (problem, _) in present {
-            self.entry(now, problem);
+            self.entry(now, problem, Recurrence::default());
         }
         for entry in &mut self.entries {
             let found = present.iter().find(|(one, _)| one == entry.problem());
             if entry.is_present() != found.is_some() {
                 self.changed_at = now;
             }
+            // The time of a short planned stop must not be held against the problems of the next start.
+            if entry.is_clean_stop() && !entry.is_open() && found.is_none() {
+                self.troubled_since = None;
+            }
             entry.observe(now, found.map(|(_, urgency)| *urgency));
-            if entry
-                .counts_at(self.grace_until)
-                .is_some_and(|at| at <= now)
-            {
-                entry.count(now);
+            if entry.fails_at(self.grace_until).is_some_and(|at| at <= now) {
+                entry.record_failure();
             }
         }
     }
 
-    /// Finds or adds the entry of a problem. `None` if too many nodes have problems already.
-    fn entry(&mut self, now: Time, problem: &Problem) -> Option<&mut Entry> {
-        let found = self
-            .entries
-            .binary_search_by(|one| one.problem().cmp(problem));
-        let index = match found {
-            Ok(index) => index,
-            Err(_) if self.entries.len() >= MAX_ENTRIES && problem.node().is_some() => return None,
-            Err(index) => {
-                self.entries.insert(index, Entry::new(now, problem.clone()));
-                index
+    /// Finds the entry of a problem, or adds one with this history. `None` if too many nodes have problems already.
+    fn entry(&mut self, now: Time, problem: &Problem, history: Recurrence) -> Option<&mut Entry> {
+        let index = self.entries.partition_point(|one| one.problem() < problem);
+        if self.entries.get(index).map(Entry::problem) != Some(problem) {
+            if self.entries.len() >= MAX_ENTRIES && problem.node().is_some() {
+                return None;
             }
-        };
+            let entry = Entry::new(now, problem.clone(), history);
+            self.entries.insert(index, entry);
+        }
         self.entries.get_mut(index)
     }
 
-    /// Marks the problems that have returned too often. Returns whether that needs a message.
-    fn mark_unstable(&mut self) -> bool {
-        let Some(found) = self
-            .entries
-            .iter()
-            .find(|entry| !entry.is_unstable() && self.is_too_frequent(entry))
-        else {
-            return false;
-        };
-        let (problem, at) = (found.problem().clone(), found.changed_at());
-        let is_known = self.entries.iter().any(|entry| {
-            entry.announced() == Some(Course::Unstable) && entry.problem().covers(&problem)
-        });
-        for entry in &mut self.entries {
-            if is_known && *entry.problem() == problem {
-                entry.mark_unstable();
-                entry.announce(Course::Unstable);
-            } else if !is_known && entry.is_repeated() && at < entry.changed_at().after(PERIOD) {
-                // One bad link causes several problems, which would otherwise reach the limit one by one.
-                entry.mark_unstable();
-            }
-        }
-        // Several problems can reach the limit at once.
-        self.mark_unstable() || !is_known
-    }
-
-    /// A rapidly repeated sequence of alarms would exceed six messages. Its later steps are therefore delayed, except for the loss of
-    /// the quorum, which cannot wait and is called unstable at once.
-    fn is_too_frequent(&self, entry: &Entry) -> bool {
-        let is_urgent = entry.urgency() == Some(Urgency::Immediate) && !entry.is_open();
-        entry.has_reached_limit()
-            || is_urgent && entry.has_returned_quickly() && self.repeats_known_sequence(entry)
-    }
-
-    fn message_due_at(&self) -> Option<Time> {
+    fn event_due_at(&self) -> Option<Time> {
         let alarms = self.entries.iter().filter_map(|one| self.alarm_due_at(one));
         let all_clears = [Course::Lasting, Course::Unstable]
             .into_iter()
@@ -250,13 +277,23 @@ impl Tracker {
     }
 
     fn alarm_due_at(&self, entry: &Entry) -> Option<Time> {
-        let urgency = entry.urgency()?;
+        let (urgency, began_at) = (entry.urgency()?, entry.changed_at());
+        // A node that has lost its quorum may be fenced within seconds.
+        let is_urgent = urgency == Urgency::Immediate;
+        // One bad link makes several problems unstable, and only the first of them is news.
+        let says_unstable = |one: &Entry| one.announced() == Some(Course::Unstable);
+        let is_news = if entry.is_open() {
+            is_urgent && self.level != HealthLevel::Inquorate
+                || entry.has_become_unstable() && !self.entries.iter().any(says_unstable)
+        } else {
+            is_urgent || entry.has_become_unstable()
+        };
+        if is_news {
+            return Some(began_at);
+        }
         match entry.announced() {
             Some(Course::Lasting) => None,
-            None if !entry.raises_alarm() => None,
-            Some(Course::Unstable) => Some(entry.changed_at().after(PERIOD)),
-            None if urgency == Urgency::Immediate => self.troubled_since,
-            None if self.repeats_known_sequence(entry) => Some(self.troubled_since?.after(PERIOD)),
+            Some(Course::Unstable) => Some(began_at.after(STAY)),
             None => {
                 let due_at = self.troubled_since?.after(urgency.announced_after());
                 Some(due_at.max(self.grace_until))
@@ -264,94 +301,67 @@ impl Tracker {
         }
     }
 
-    /// Whether a problem follows another one for the second time, as when each outage of a port first cuts
-    /// off the arbiter and then the cluster.
-    fn repeats_known_sequence(&self, entry: &Entry) -> bool {
-        let is_its_start = |other: &Entry| {
-            let overlaps = other.is_present() || entry.changed_at() <= other.changed_at();
-            other.is_open() && other.has_returned() && overlaps
-        };
-        entry.has_returned() && self.entries.iter().any(is_its_start)
-    }
-
-    /// Returns when the ended problems of this course get their common all-clear.
-    ///
-    /// It waits for unannounced problems too, both present ones and those that are likely to return.
+    /// Returns when the ended problems of this course get their common all-clear. It waits for problems that are not announced yet.
     fn all_clear_due_at(&self, course: Course) -> Option<Time> {
-        let ended = self.entries.iter().filter(|entry| {
-            !entry.is_present() && entry.is_unstable() == (course == Course::Unstable)
-        });
-        if self.troubled_since.is_some() || !ended.clone().any(Entry::is_open) {
+        if self.troubled_since.is_some() {
             return None;
         }
         // A partial recovery is not urgent while the quorum is still missing.
         let least = if self.is_ongoing(&Problem::NoQuorum) {
-            PERIOD
+            STAY
         } else {
-            SETTLING
+            Millis(0)
         };
-        ended
-            .filter(|entry| entry.is_open() || entry.is_likely_to_return())
+        self.entries
+            .iter()
+            .filter(|entry| entry.is_open() && !entry.is_present())
+            .filter(|entry| entry.history().is_unstable() == (course == Course::Unstable))
             .map(|entry| entry.quiet_at().max(entry.changed_at().after(least)))
             .max()
     }
 
     /// Opens the present problems, and closes those that have ended. `None` if that tells the reader nothing new.
     fn announce(&mut self, now: Time) -> Option<Announcement> {
-        let (mut raised, mut unchanged, mut cleared) = (Vec::new(), Vec::new(), Vec::new());
-        let mut level = HealthLevel::Ok;
-        let patience = Urgency::Aftermath.announced_after();
-        let is_early = self
-            .troubled_since
-            .take()
-            .is_some_and(|at| now < at.after(patience));
-        for entry in self.entries.iter_mut().filter(|entry| entry.raises_alarm()) {
-            if is_early && entry.is_expected() {
-                self.troubled_since = Some(now);
-                continue;
-            }
+        let since = self.troubled_since.take();
+        let is_early = since.is_some_and(|at| now < at.after(RECONNECTING));
+        let present = self.entries.iter().filter(|entry| entry.is_present());
+        let present: Vec<Problem> = present.map(|entry| entry.problem().clone()).collect();
+        let (mut raised, mut cleared) = (Vec::new(), Vec::new());
+        let (mut is_routine, mut held) = (true, Millis(0));
+        for entry in &mut self.entries {
             let problem = entry.problem().clone();
-            if entry.is_present() {
-                entry.count(now);
-                level = level.max(problem.level());
-            } else if entry.is_unstable() && now < entry.quiet_at() {
-                level = level.max(HealthLevel::Degraded);
-            } else {
-                cleared.extend(entry.close().map(|course| (problem, course)));
-                continue;
-            }
-            let course = entry.course(now);
-            if entry.announce(course) == Some(course) {
-                unchanged.push((problem, course));
-            } else {
-                raised.push((problem, course));
+            if is_early && entry.is_transient() {
+                self.troubled_since = Some(now);
+            } else if let Some(level) = entry.level(now) {
+                let is_new = entry.announce(now);
+                is_routine &= entry.is_planned() || !is_new && level <= self.level;
+                raised.extend(is_new.then_some(problem));
+            } else if let Some(course) = entry.announced() {
+                // A node that was without its arbiter and is now dead has not recovered.
+                if !present.iter().any(|other| other.covers(&problem)) {
+                    is_routine &= entry.is_planned();
+                    held = held.max(entry.history().hold());
+                    cleared.push((problem, course));
+                }
+                entry.close();
             }
         }
-        // A node that was without its arbiter and is now dead has not recovered.
-        let present = self.entries.iter().filter(|entry| entry.is_present());
-        cleared.retain(|(problem, _)| !present.clone().any(|one| one.problem().covers(problem)));
-        let level = Change {
-            old: replace(&mut self.level, level),
-            new: level,
-        };
-        let is_news = level.is_real() || !raised.is_empty() || !cleared.is_empty();
-        let ended_at = self
-            .entries
-            .iter()
-            .filter(|entry| {
-                cleared
-                    .iter()
-                    .any(|(problem, _)| problem == entry.problem())
-            })
-            .map(Entry::changed_at)
-            .max();
-        is_news.then(|| Announcement {
-            quiet_minutes: ended_at.map_or(0, |at| now.since(at) / 60_000),
+        let summary = self.summary(now);
+        let is_same_level = replace(&mut self.level, summary.level.new) == summary.level.new;
+        if is_same_level && raised.is_empty() && cleared.is_empty() {
+            return None;
+        }
+        Some(Announcement {
+            hold: if summary.open.is_empty() {
+                held
+            } else {
+                summary.hold
+            },
             has_restarted: take(&mut self.has_restarted),
-            level,
             raised,
-            unchanged,
             cleared,
+            is_routine,
+            ..summary
         })
     }
 }

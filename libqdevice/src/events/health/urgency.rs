@@ -2,16 +2,16 @@
 
 use crate::base::Millis;
 
-/// Evidence that an observed problem is a failure, and not a step of routine work.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+/// How strongly an observation suggests a failure rather than routine work. The later variants are the stronger ones.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Urgency {
-    /// The problem is expected for a while after another one has ended, as when the nodes reconnect one by one.
-    Aftermath,
+    /// A daemon has stopped cleanly.
+    Orderly,
     /// The daemon of a member has ended, and is likely to be started again.
     Restarting,
-    /// A daemon has ended in an orderly way, so the problem says nothing about the stability of the network.
-    Orderly,
-    /// The restart of a daemon looks the same.
+    /// The problem is expected for a while after another one has ended, as when the nodes reconnect one by one.
+    Aftermath,
+    /// The restart of a daemon would look the same.
     Routine,
     /// It is a failure, unless the news of a clean stop is still on its way.
     Suspect,
@@ -22,22 +22,31 @@ pub(super) enum Urgency {
 }
 
 impl Urgency {
+    pub(super) fn is_clean_stop(self) -> bool {
+        self <= Self::Restarting
+    }
+
+    pub(super) const fn is_transient(self) -> bool {
+        matches!(self, Self::Restarting | Self::Aftermath)
+    }
+
     /// Returns how long the problem must last to be announced.
     pub(super) const fn announced_after(self) -> Millis {
-        match self {
-            Self::Aftermath | Self::Restarting => Millis(2 * SETTLING.0),
-            Self::Orderly | Self::Routine | Self::Suspect | Self::Harmful => SETTLING,
-            Self::Immediate => Millis(0),
+        if self.is_transient() {
+            RECONNECTING
+        } else {
+            SETTLING
         }
     }
 
-    /// Returns how long the problem must last to count towards being unstable. `None` if it never does.
-    pub(super) const fn counted_after(self) -> Option<Millis> {
+    /// Returns how long the problem must last to be a failure, unless a clean stop has caused it.
+    pub(super) const fn failure_after(self) -> Millis {
         match self {
-            Self::Restarting | Self::Orderly => None,
-            Self::Aftermath | Self::Routine => Some(self.announced_after()),
-            Self::Suspect => Some(Millis(1_000)),
-            Self::Harmful | Self::Immediate => Some(Millis(0)),
+            Self::Orderly | Self::Restarting | Self::Aftermath | Self::Routine => {
+                self.announced_after()
+            }
+            Self::Suspect => Millis(1_000),
+            Self::Harmful | Self::Immediate => Millis(0),
         }
     }
 }
@@ -52,3 +61,6 @@ pub(super) enum Departure {
 
 /// Time for which a problem, or its end, must last. It is longer than the restart of a daemon.
 pub(super) const SETTLING: Millis = Millis(10_000);
+
+/// Time within which all nodes have reconnected after a restart or a short outage.
+pub(in crate::events) const RECONNECTING: Millis = Millis(20_000);

@@ -1,17 +1,16 @@
 //! The server's observations of one cluster.
 
-use super::cluster_view::{ClusterView, Departed};
+use super::cluster_view::{ClusterView, Departed, is_hidden};
 use super::message::{event, last_event, unstable_finding};
-use super::tracker::{BOOT, OpenProblems, Tracker};
-use super::urgency::Departure;
+use super::tracker::{Announcement, BOOT, StoredProblems, Tracker};
+use super::urgency::{Departure, RECONNECTING};
 use crate::base::{
     Change, ClusterName, DisconnectReason, Millis, NodeId, Quorate, RejectReason, Time,
 };
 use crate::events::{Event, EventKind};
 use crate::report::checks::Finding;
-use crate::report::{ClusterReport, HealthLevel, Problem};
+use crate::report::{ClusterDiagnosis, ClusterReport, HealthLevel, Problem};
 use std::collections::BTreeSet;
-use std::mem::take;
 
 #[derive(Debug)]
 pub(super) struct Watched {
@@ -27,14 +26,17 @@ pub(super) struct Watched {
     has_loss: bool,
     /// Whether the cluster has ever had a level. A client that only tries the server out is not missed.
     is_known: bool,
+    /// Whether the cluster has changed since the last check, or is in a split that has not cost any node its vote yet.
+    is_in_doubt: bool,
 }
 
 /// The server's contact with the nodes of a cluster.
 #[derive(Clone, Copy)]
-pub(super) enum Contact<'a> {
-    Connected(&'a ClusterReport),
-    ShutDown,
-    Lost,
+pub(super) struct Contact<'a> {
+    /// `None` if no node is connected.
+    pub(super) report: Option<&'a ClusterReport>,
+    /// Whether the last node to disconnect has stopped its daemon cleanly.
+    pub(super) is_shut_down: bool,
 }
 
 impl Watched {
@@ -46,7 +48,7 @@ impl Watched {
     }
 
     /// Creates a cluster that the previous process has known.
-    pub(super) fn restored(now: Time, open: Option<OpenProblems>) -> Self {
+    pub(super) fn restored(now: Time, open: Option<StoredProblems>) -> Self {
         Self {
             tracker: Tracker::new(now, open),
             departed: Vec::new(),
@@ -56,6 +58,7 @@ impl Watched {
             check_at: None,
             has_loss: false,
             is_known: true,
+            is_in_doubt: false,
         }
     }
 
@@ -75,6 +78,11 @@ impl Watched {
         self.is_known
     }
 
+    /// Whether an all-clear would be true now.
+    pub(super) fn is_clear(&self) -> bool {
+        self.tracker.is_clear() && !self.is_in_doubt
+    }
+
     pub(super) const fn is_rejected(&self) -> bool {
         self.rejection.is_some()
     }
@@ -85,6 +93,7 @@ impl Watched {
     }
 
     pub(super) fn note(&mut self, now: Time, event: &Event) {
+        self.is_in_doubt = true;
         match (&event.kind, event.node) {
             (EventKind::QuorumReported { quorum }, _) => {
                 self.has_loss |= *quorum == Quorate::No.word();
@@ -194,38 +203,48 @@ impl Watched {
     ) -> (Option<Event>, Option<Finding>) {
         self.check_at = None;
         self.forget_old_rejections(now);
-        let view = ClusterView {
-            name,
-            report: match contact {
-                Contact::Connected(report) => Some(report),
-                Contact::ShutDown | Contact::Lost => None,
-            },
-            departed: &self.departed,
-            has_loss: take(&mut self.has_loss),
-            is_shut_down: matches!(contact, Contact::ShutDown),
-            rejection: self.rejection.as_deref(),
-        };
+        let view = self.view(name, contact);
         let problems = view.problems(now, &self.tracker);
-        let mut announcement = self.tracker.update(now, &problems);
+        self.is_in_doubt = !view.found.split_off.is_empty();
+        let announcement = self.tracker.update(now, &problems);
         self.is_known |= self.tracker.level() != HealthLevel::Starting;
-        if let (Some(announcement), None) = (&mut announcement, view.report) {
-            // The problems of the nodes may have ended unseen.
-            announcement.unchanged.retain(|(problem, _)| {
-                problem.level() == HealthLevel::Gone || *problem == Problem::ClientRejected
-            });
-        }
-        let event = announcement.map(|announcement| event(&announcement, &view));
-        let unstable = unstable_finding(self.tracker.unstable(now), &view);
+        let event = announcement.map(|news| self.event(news, name, contact));
+        let unstable = unstable_finding(self.tracker.flapping(now), &self.view(name, contact));
+        self.has_loss = false;
         for departed in &mut self.departed {
             departed.is_new = false;
-            if let Some((problem, _)) = problems
-                .iter()
-                .find(|(problem, _)| problem.node() == Some(departed.node))
-            {
-                departed.is_shut_down = problem.is_planned();
-            }
+            let is_member = |(problem, _): &_| *problem == Problem::NodeApart(departed.node);
+            departed.is_shut_down = departed.has_shut_down(now) && !problems.iter().any(is_member);
         }
         (event, unstable)
+    }
+
+    pub(super) fn event(
+        &self,
+        mut news: Announcement,
+        name: &ClusterName,
+        contact: Contact<'_>,
+    ) -> Event {
+        if contact.report.is_none() {
+            // The problems of the nodes may have ended unseen.
+            news.open.retain(|(problem, _)| !is_hidden(problem));
+        }
+        Event {
+            cluster: Some(name.clone()),
+            ..event(&news, &self.view(name, contact))
+        }
+    }
+
+    fn view<'a>(&'a self, name: &'a ClusterName, contact: Contact<'a>) -> ClusterView<'a> {
+        ClusterView {
+            name,
+            report: contact.report,
+            found: contact.report.map(ClusterDiagnosis::of).unwrap_or_default(),
+            departed: &self.departed,
+            has_loss: self.has_loss,
+            is_shut_down: contact.is_shut_down,
+            rejection: self.rejection.as_deref(),
+        }
     }
 
     /// Plans a check, unless an earlier one is planned.
@@ -245,7 +264,9 @@ impl Watched {
 
     /// Returns the event that closes the open problems of a forgotten cluster. `None` if it has none.
     pub(super) fn last_event(&self, name: &ClusterName, why: &str) -> Option<Event> {
-        self.tracker.open_problems()?;
+        if self.tracker.level() <= HealthLevel::Ok {
+            return None;
+        }
         let level = Change {
             old: self.tracker.level(),
             new: HealthLevel::Gone,
@@ -260,9 +281,6 @@ impl Watched {
         })
     }
 }
-
-/// Time within which all nodes have reconnected after a short outage.
-pub(super) const RECONNECTING: Millis = Millis(20_000);
 
 /// Reasons for which the server rejects a node whose network works.
 const REJECTIONS: [RejectReason; 6] = [

@@ -2,6 +2,7 @@
 
 use super::message::{MINUTE, Message};
 use super::topic::Topic;
+use crate::events::health::Course;
 use crate::report::Problem;
 use std::collections::BTreeSet;
 
@@ -15,49 +16,80 @@ pub struct Mail {
     pub records: Vec<String>,
 }
 
-/// A topic with the name of its cluster.
-pub(super) type Cluster<'a> = (&'a String, &'a Topic);
+/// A cluster that a mail mentions.
+pub(super) struct Cluster<'a> {
+    pub(super) name: &'a str,
+    pub(super) topic: &'a Topic,
+    pub(super) open: Vec<(Problem, Course)>,
+    pub(super) has_news: bool,
+    /// Describes the present state. That takes time, so it is only done for the clusters that fit into the mail.
+    pub(super) state: Box<dyn Fn() -> Message + 'a>,
+}
+
+impl Cluster<'_> {
+    fn has(&self, problem: &Problem) -> bool {
+        self.open.iter().any(|(open, _)| open == problem)
+    }
+
+    fn is_lost(&self) -> bool {
+        self.has(&Problem::ClusterLost) && !self.has(&Problem::ClientRejected)
+    }
+
+    /// Returns the worst open problem or the all-clear, as in `cluster db: n2 stopped responding (degraded)`.
+    fn headline(&self, state: &Message) -> String {
+        let headline = state.headline.as_ref().unwrap_or(&state.summary);
+        format!("cluster {}: {headline} ({})", self.name, state.level.word())
+    }
+
+    fn paragraph(&self, now: u64, state: &Message) -> String {
+        let mut lines = vec![dated(now, state)];
+        // An event that has just happened needs no history.
+        if self.topic.unsent().any(|news| *news != state.brief()) {
+            lines.push(format!("Since the last mail about cluster {}:", self.name));
+            for news in self.topic.unsent() {
+                let (age, level) = (news.age(now), news.level.word());
+                lines.push(format!("  {age} ago: {} ({level})", news.summary));
+            }
+        }
+        lines.join("\n")
+    }
+}
 
 /// Writes the mail about the `due` clusters and the notices. It ends with the open problems of the `others`.
 pub(super) fn compose(
     now: u64,
-    mut due: Vec<Cluster<'_>>,
+    due: &mut [Cluster<'_>],
     others: &[Cluster<'_>],
     notices: &[&Message],
 ) -> Mail {
-    due.sort_by_key(|(_, topic)| {
+    due.sort_by_key(|one| {
+        let has_quorum = !one.has(&Problem::NoQuorum);
         (
-            !topic.has_news(),
-            !topic.has(&Problem::NoQuorum),
-            !is_lost(topic),
-            !topic.is_unresolved(),
+            one.open.is_empty(),
+            has_quorum,
+            !one.is_lost(),
+            !one.has_news,
         )
     });
     let (detailed, rest) = due.split_at(due.len().min(MAX_DETAILED));
+    let states: Vec<Message> = detailed.iter().map(|one| (one.state)()).collect();
     let mut paragraphs = Vec::new();
-    let lost = lost_together(&due);
+    let lost = lost_together(due);
     if lost > 1 {
         paragraphs.push(format!("This arbiter has lost contact with {lost} clusters at the same time, so the fault may be on its own side. Check the \
              network connection and the firewall of this host first"));
     }
     paragraphs.extend(notices.iter().map(|notice| dated(now, notice)));
-    paragraphs.extend(detailed.iter().map(|cluster| describe(now, *cluster)));
-    paragraphs.extend(overview("Further clusters:", rest, summary));
-    paragraphs.extend(overview(
-        "Reported earlier, and not cleared yet:",
-        others,
-        headline,
-    ));
+    for (cluster, state) in detailed.iter().zip(&states) {
+        paragraphs.push(cluster.paragraph(now, state));
+    }
+    paragraphs.extend(overview("Further clusters:", rest));
+    paragraphs.extend(overview("Reported earlier, and not cleared yet:", others));
 
-    let kinds: BTreeSet<_> = notices
-        .iter()
-        .map(|notice| notice.summary.clone())
-        .collect();
-    let subjects: Vec<String> = kinds.into_iter().chain(subject(&due, lost)).collect();
-    let events = notices
-        .iter()
-        .copied()
-        .chain(detailed.iter().map(|(_, topic)| topic.latest()));
+    let kinds: BTreeSet<_> = notices.iter().map(|one| one.summary.clone()).collect();
+    let worst = states.first().map(|state| subject(due, state, lost));
+    let subjects: Vec<String> = kinds.into_iter().chain(worst).collect();
+    let events = notices.iter().copied().chain(&states);
     Mail {
         subject: subjects.join("; "),
         text: paragraphs.join("\n\n"),
@@ -65,131 +97,59 @@ pub(super) fn compose(
     }
 }
 
-fn is_lost(topic: &Topic) -> bool {
-    topic.has(&Problem::ClusterLost) && !topic.has(&Problem::ClientRejected)
-}
-
 /// Returns the number of clusters that were lost within a minute of the latest loss.
 fn lost_together(due: &[Cluster<'_>]) -> usize {
-    let times = due
-        .iter()
-        .filter(|(_, topic)| topic.has_news() && is_lost(topic))
-        .map(|(_, topic)| topic.latest().at);
+    let lost = due.iter().filter(|one| one.is_lost());
+    let times = lost.filter_map(|one| Some(one.topic.unsent().last()?.at));
     let latest = times.clone().max().unwrap_or(0);
-    times.filter(|at| latest <= at + MINUTE).count()
+    times.filter(|at| latest - at <= MINUTE).count()
 }
 
-fn subject(due: &[Cluster<'_>], lost: usize) -> Option<String> {
-    let (name, first) = due.first()?;
-    let (news, level) = (summary(first), first.latest().level.word());
-    Some(if due.len() == 1 {
-        format!("cluster {name}: {news} ({level})")
-    } else if lost > 1 && is_lost(first) {
-        format!("{lost} clusters lost at once, so check the network of this arbiter ({level})")
-    } else if due.iter().all(|(_, topic)| summary(topic) == news) {
-        format!("{} clusters: {news} ({level})", due.len())
-    } else {
-        format!(
-            "{} clusters, including cluster {name}: {news} ({level})",
-            due.len()
-        )
-    })
-}
-
-fn headline(topic: &Topic) -> String {
-    match (&topic.latest().headline, topic.recurring().next()) {
-        (Some(headline), _) => headline.clone(),
-        (None, Some((name, _))) => format!("all clear for now, but this keeps returning: {name}"),
-        (None, None) => topic.latest().summary.clone(),
+/// Returns the subject for at least one cluster. `state` is that of the first, which is the worst.
+fn subject(due: &[Cluster<'_>], state: &Message, lost: usize) -> String {
+    let (headline, level) = (due[0].headline(state), state.level.word());
+    if lost > 1 && due[0].is_lost() {
+        return format!(
+            "{lost} clusters lost at once, so check the network of this arbiter ({level})"
+        );
     }
-}
-
-fn summary(topic: &Topic) -> String {
-    let latest = topic.latest();
-    if !topic.has_news() {
-        return format!("reminder: {}", headline(topic));
+    let has_news = due.iter().any(|one| one.has_news);
+    let reminder = if has_news { "" } else { "reminder: " };
+    match due.len() {
+        1 => format!("{reminder}{headline}"),
+        count => format!("{reminder}{count} clusters, including {headline}"),
     }
-    if !topic.is_unresolved() {
-        return match topic.unsent().find_map(|message| message.headline.as_ref()) {
-            Some(missed) => format!("{}, but earlier: {missed}", latest.summary),
-            None => latest.summary.clone(),
-        };
-    }
-    match topic.unsent().collect::<Vec<_>>()[..] {
-        [only] if latest.headline.is_some() && only.at >= latest.at => only.summary.clone(),
-        _ => headline(topic),
-    }
-}
-
-fn describe(now: u64, (name, topic): Cluster<'_>) -> String {
-    let latest = topic.latest();
-    let mut lines = Vec::new();
-    // The text of an event that has just happened needs no introduction.
-    if latest.text.is_none() || !topic.unsent().eq([&latest.brief()]) {
-        lines.push(format!("Cluster {name}: {}", summary(topic)));
-        lines.extend(topic.unsent().map(|news| {
-            format!(
-                "  {} ago: {} ({})",
-                news.age(now),
-                news.summary,
-                news.level.word()
-            )
-        }));
-    }
-    lines.push(dated(now, latest));
-    for (problem, times) in topic.recurring().take(MAX_RECURRING) {
-        lines.push(format!("This has happened {times} times: {problem}"));
-    }
-    if topic.recurring().next().is_some() {
-        lines.push("Such repeats are mailed less often. The all-clear will follow when the problem stays away much longer than before".to_owned());
-    }
-    lines.join("\n")
 }
 
 fn dated(now: u64, message: &Message) -> String {
     let text = message.text.as_ref().unwrap_or(&message.summary);
-    if now < message.at + 2 * MINUTE {
-        text.clone()
-    } else {
-        format!(
-            "The following was written {} ago:\n{text}",
-            message.age(now)
-        )
+    if now.saturating_sub(message.at) < 2 * MINUTE {
+        return text.clone();
     }
+    let age = message.age(now);
+    format!("The following was written {age} ago:\n{text}")
 }
 
 /// Lists clusters with one line each. `None` if there are none.
-fn overview(
-    heading: &str,
-    clusters: &[Cluster<'_>],
-    news: impl Fn(&Topic) -> String,
-) -> Option<String> {
-    if clusters.is_empty() {
-        return None;
-    }
+fn overview(heading: &str, clusters: &[Cluster<'_>]) -> Option<String> {
     let mut lines = vec![heading.to_owned()];
     let mut bytes = 0;
-    for (index, (name, topic)) in clusters.iter().enumerate() {
+    for (index, cluster) in clusters.iter().enumerate() {
         if bytes > MAX_LIST_BYTES {
+            let more = clusters.len() - index;
             lines.push(format!(
-                "  and {} more, which corosync-qnetd-tool status lists",
-                clusters.len() - index
+                "  and {more} more, which corosync-qnetd-tool status lists"
             ));
             break;
         }
-        let line = format!(
-            "  cluster {name}: {} ({})",
-            news(topic),
-            topic.latest().level.word()
-        );
-        bytes += line.len();
-        lines.push(line);
+        let headline = cluster.headline(&(cluster.state)());
+        bytes += headline.len();
+        lines.push(format!("  {headline}"));
     }
-    Some(lines.join("\n"))
+    (!clusters.is_empty()).then(|| lines.join("\n"))
 }
 
 /// Number of clusters whose events a mail has in full.
 const MAX_DETAILED: usize = 10;
 
 const MAX_LIST_BYTES: usize = 20_000;
-const MAX_RECURRING: usize = 4;

@@ -1,4 +1,4 @@
-//! An event as it waits for its mail.
+//! The texts of an event, as a mail needs them.
 
 use crate::events::Record;
 use crate::events::record::{MAX_MAIL_LINE, prefix};
@@ -17,7 +17,7 @@ pub(super) struct Message {
     pub(super) summary: String,
     /// The new level of health, in an event about health.
     pub(super) level: HealthLevel,
-    /// The most serious open problem in a few words. `None` if none is open.
+    /// The worst open problem in a few words. `None` if none is open.
     pub(super) headline: Option<String>,
     /// `None` in a [brief](Self::brief) message.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -1,22 +1,23 @@
 //! Decides which news is mailed, and when. Hooks and D-Bus get their events regardless.
 //!
+//! An event only tells the outbox that a cluster has news. The mail itself is written when it is sent, from the problems that are
+//! open at that moment, so it is true however long it has had to wait.
+//!
 //! ```text
-//! message     an event as it waits for its mail
-//! recurrence  holds back the changes of a problem that keeps returning
-//! topic       the news and the reminders of one cluster
-//! notices     events that have no all-clear
-//! compose     writes the mail
-//! outbox      groups the news, and keeps it until a mail server has accepted it
+//! message  the texts of an event
+//! topic    what the recipient knows about one cluster, and has yet to learn
+//! notices  events that have no all-clear
+//! compose  writes the mail
+//! outbox   groups the news, and keeps it until a mail server has accepted it
 //! ```
 //!
-//! All times in these files except `outbox` are milliseconds on a clock that continues across reboots.
+//! Times of type `u64` are milliseconds on a clock that continues across reboots.
 
 mod compose;
 mod message;
 mod notices;
 mod outbox;
-mod recurrence;
 mod topic;
 
 pub use compose::Mail;
-pub use outbox::{Delivery, Outbox, StoredAlarms};
+pub use outbox::{Delivery, Errand, Outbox, StoredAlarms};

@@ -30,8 +30,8 @@ struct Series {
 }
 
 impl Notices {
-    pub(super) fn unsent(&self) -> impl Iterator<Item = &Message> {
-        self.unsent.iter().map(|notice| &notice.message)
+    pub(super) fn unsent(&self) -> Vec<&Message> {
+        self.unsent.iter().map(|notice| &notice.message).collect()
     }
 
     pub(super) fn due_at(&self) -> Option<u64> {
@@ -73,11 +73,11 @@ impl Notices {
             1 => DAY - HOUR,
             _ => WEEK - HOUR,
         };
-        if now < series.last_at + pause {
+        if now.saturating_sub(series.last_at) < pause {
             return false;
         }
         *series = Series {
-            mails: series.mails + 1,
+            mails: series.mails.saturating_add(1),
             last_at: now,
             forget_at: now + 2 * WEEK,
         };
@@ -96,7 +96,7 @@ impl Notices {
                 .checked_sub(3)
                 .map_or(0, |later| DAY.min((15 * MINUTE) << later.min(7)));
             series.last_at = (series.last_at + pause).max(now + AFTER_RESTART);
-            series.mails += 1;
+            series.mails = series.mails.saturating_add(1);
         }
         series.forget_at = now + DAY;
         series.last_at

@@ -1,31 +1,40 @@
 //! Groups the news of a daemon into mails, and keeps it until a mail server has accepted it.
 
-use super::compose::{Mail, compose};
-use super::message::{HOUR, MINUTE, Message, short};
+use super::compose::{Cluster, Mail, compose};
+use super::message::{HOUR, Message, short};
 use super::notices::Notices;
 use super::topic::Topic;
-use crate::base::{StoredFault, Time, parse_stored};
+use crate::base::{ClusterName, Millis, StoredFault, Time, parse_stored};
+use crate::events::health::{Course, RECONNECTING, Tracker, Troubles};
 use crate::events::{EventKind, Record, Source};
-use crate::report::{HealthLevel, Moment};
+use crate::report::{HealthLevel, Moment, Problem};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-use std::mem::take;
-use std::sync::Arc;
+use std::mem::{replace, take};
 
 /// The mail of one daemon. Only one mail is on its way at a time, so they arrive in order.
 #[derive(Debug)]
 pub struct Outbox {
+    source: Source,
     contents: Contents,
     /// Time of the boot on the clock of the contents.
     origin: u64,
-    sending: Sending,
-    /// The wait for more news, if a cluster has any.
-    batch: Option<Batch>,
-    /// Cached, because the server asks for it after every message of a client.
-    wake_at: Option<u64>,
+    started_at: Time,
+    /// Whether the last errand has found a mail hook.
+    has_hook: bool,
+    /// The clusters in the running errand, with the problems that it lists. `None` if no errand is running.
+    sending: Option<Vec<Listed>>,
+    /// When to look for something to send. It never depends on a stored time, so a damaged file cannot keep the daemon busy.
+    wake_at: Option<Time>,
+    /// Further news cannot postpone the mail beyond this time. `None` if there was no news since the last look.
+    gather_until: Option<Time>,
+    /// The pause after the last attempt, if the mail server has deferred it.
+    backoff: Millis,
     is_changed: bool,
 }
+
+type Listed = (String, Vec<(Problem, Course)>);
 
 /// The part of an outbox that survives a restart.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -36,26 +45,12 @@ struct Contents {
     notices: Notices,
 }
 
-#[derive(Debug, Default)]
-enum Sending {
-    #[default]
-    Idle,
-    /// The hook has the mail about these clusters. `failures` attempts have preceded this one.
-    Running {
-        clusters: Vec<String>,
-        failures: u32,
-    },
-    Failed {
-        retry_at: u64,
-        failures: u32,
-    },
-}
-
-#[derive(Debug, Clone, Copy)]
-struct Batch {
-    due_at: u64,
-    /// Further news cannot postpone the mail beyond this time.
-    limit: u64,
+/// A task for the thread that runs the hooks.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Errand {
+    /// The result is [`Delivery::Accepted`] if there is a mail hook.
+    FindHook,
+    Send(Mail),
 }
 
 /// Result of an attempt to send a mail.
@@ -78,8 +73,9 @@ pub struct StoredAlarms<T> {
     /// Whether the daemon was still running. It clears this flag when it stops cleanly.
     #[serde(default)]
     pub running: bool,
-    #[serde(default)]
-    mail: Contents,
+    /// 4.0.0-rc.8 has used the name `mail`, and would reject the whole file after a rollback if it found these contents there.
+    #[serde(default, alias = "mail")]
+    outbox: Contents,
 }
 
 impl<T: DeserializeOwned> StoredAlarms<T> {
@@ -99,43 +95,46 @@ impl<T: DeserializeOwned> StoredAlarms<T> {
 
 impl Outbox {
     /// Creates an empty outbox. `wall` is the calendar time of `now`.
-    pub fn new(now: Time, wall: Moment) -> Self {
+    pub fn new(source: Source, now: Time, wall: Moment) -> Self {
         Self {
+            source,
             contents: Contents::default(),
             origin: wall.0.saturating_sub(now.as_millis()),
-            sending: Sending::Idle,
-            batch: None,
-            wake_at: None,
+            started_at: now,
+            has_hook: false,
+            sending: None,
+            wake_at: Some(now),
+            gather_until: None,
+            backoff: Millis(0),
             is_changed: false,
         }
     }
 
     /// Continues with the mail of the previous process, and returns its problems.
     pub fn restore<T>(&mut self, now: Time, stored: StoredAlarms<T>) -> T {
-        self.contents = stored.mail;
+        self.contents = stored.outbox;
         // A machine without a hardware clock boots in the past.
-        self.origin = self
-            .origin
-            .max(self.contents.saved_at.saturating_sub(now.as_millis()));
-        self.wake_at = Some(self.clock(now));
+        let origin = self.contents.saved_at.saturating_sub(now.as_millis());
+        self.origin = self.origin.max(origin).min(LATEST_ORIGIN);
         stored.problems
     }
 
     /// Returns the contents of the health file of a running daemon.
     pub fn stored<T>(&self, now: Time, problems: T) -> StoredAlarms<T> {
-        let mut mail = Contents {
-            saved_at: self.clock(now),
-            ..self.contents.clone()
-        };
-        mail.topics
-            .values_mut()
-            .skip(STORED_IN_FULL)
-            .for_each(Topic::shorten);
+        let mut outbox = self.contents.clone();
+        outbox.saved_at = self.clock(now);
+        for topic in outbox.topics.values_mut().skip(STORED_IN_FULL) {
+            topic.shorten();
+        }
         StoredAlarms {
             problems,
             running: true,
-            mail,
+            outbox,
         }
+    }
+
+    pub const fn source(&self) -> Source {
+        self.source
     }
 
     /// Whether the contents have changed since the last call.
@@ -157,222 +156,217 @@ impl Outbox {
 
     /// Whether the recipient has yet to receive an alarm or its all-clear.
     pub fn is_unfinished(&self) -> bool {
-        self.contents
-            .topics
-            .values()
-            .any(|topic| topic.has_news() || topic.is_unresolved())
+        self.contents.topics.values().any(Topic::is_unfinished)
     }
 
     /// Handles an event that the outbox [wants](Self::wants).
     pub fn note(&mut self, now: Time, record: &Record) {
-        let now = self.clock(now);
-        self.is_changed = true;
-        if record.event.kind != EventKind::HealthChanged {
-            self.contents
-                .notices
-                .note(now, self.contents.next_mail, record);
-            return self.retry_by(now);
-        }
-        let Contents {
-            topics, next_mail, ..
-        } = &mut self.contents;
-        if topics.len() >= MAX_TOPICS {
-            topics.pop_last();
-        }
-        let name = record
-            .event
-            .cluster
-            .as_ref()
-            .map_or_else(String::new, |name| short(&name.to_string()));
-        let (message, alarm) = (
-            Arc::new(Message::new(now, record)),
-            record.event.alarm.as_deref(),
-        );
-        let topic = topics
-            .entry(name)
-            .or_insert_with(|| Topic::new(Arc::clone(&message)));
-        if !topic.note(*next_mail, message, alarm) {
-            return self.wake_by(now + GATHER);
-        }
-        // A node has only one cluster, and may be fenced at any moment.
-        if record.source == Source::Qdevice
-            || alarm.is_some_and(|alarm| alarm.level == HealthLevel::Inquorate)
-        {
-            self.batch = Some(Batch {
-                due_at: now,
-                limit: now,
-            });
-            self.retry_by(now);
+        let (event, clock) = (&record.event, self.clock(now));
+        let is_health = event.kind == EventKind::HealthChanged;
+        if is_health {
+            self.note_health(now, record);
         } else {
-            self.gather(now);
+            let next_mail = self.contents.next_mail;
+            self.contents.notices.note(clock, next_mail, record);
+        }
+        self.is_changed = true;
+        // A node has only one cluster, and may be fenced at any moment. The arbiter waits for the news of other clusters.
+        let is_inquorate = event.change.map(|it| it.new) == Some(HealthLevel::Inquorate.word());
+        if self.source == Source::Qdevice || is_inquorate || !is_health {
+            self.gather_until = Some(now);
+        }
+        let limit = *self.gather_until.get_or_insert(now.after(LONGEST_GATHER));
+        self.wake_at = Some(limit.min(now.after(GATHER)));
+    }
+
+    fn note_health(&mut self, now: Time, record: &Record) {
+        let name = record.event.cluster.as_ref().map(key).unwrap_or_default();
+        let (clock, topics) = (self.clock(now), &mut self.contents.topics);
+        let is_news = record.event.alarm.as_ref().is_some_and(|it| !it.is_routine);
+        let needs_mail = is_news && self.has_hook && topics.len() < MAX_TOPICS;
+        if needs_mail || topics.contains_key(&name) {
+            let (topic, message) = (topics.entry(name).or_default(), Message::new(clock, record));
+            if is_news {
+                topic.queue(self.contents.next_mail, &message);
+            }
+            topic.set_latest(now, message);
         }
     }
 
     /// Returns when to call [`poll`](Self::poll).
-    pub fn next_deadline(&self) -> Option<Time> {
+    pub const fn next_deadline(&self) -> Option<Time> {
         match self.sending {
-            Sending::Running { .. } => None,
-            Sending::Idle | Sending::Failed { .. } => {
-                Some(Time::from_millis(self.wake_at?.saturating_sub(self.origin)))
-            }
+            Some(_) => None,
+            None => self.wake_at,
         }
     }
 
-    /// Returns the mail that is due. The caller must pass its result to [`on_delivery`](Self::on_delivery).
-    pub fn poll(&mut self, now: Time) -> Option<Mail> {
+    /// Returns the errand that is due. The caller must pass its result to [`on_delivery`](Self::on_delivery).
+    ///
+    /// `wall` is the calendar time of `now`. `troubles` is only called if there is a mail hook.
+    pub fn poll<'a>(
+        &mut self,
+        now: Time,
+        wall: Moment,
+        troubles: impl FnOnce() -> Troubles<'a>,
+    ) -> Option<Errand> {
         if self.next_deadline()? > now {
             return None;
         }
-        let now = self.clock(now);
-        self.advance(now);
-        let (retry_at, failures) = match self.sending {
-            Sending::Failed { retry_at, failures } => (retry_at, failures),
-            Sending::Idle | Sending::Running { .. } => (now, 0),
-        };
-        let due_at = self.due_at(now).map(|at| at.max(retry_at));
-        if due_at.is_none_or(|at| now < at) {
-            // Thousands of clusters must not cause a scan each.
-            let change_at = self
-                .contents
-                .topics
-                .values()
-                .filter_map(Topic::deadline)
-                .min()
-                .map(|at| at.max(now + 1_000));
-            self.wake_at = due_at.into_iter().chain(change_at).min();
+        self.gather_until = None;
+        if !self.has_hook {
+            self.sending = Some(Vec::new());
+            return Some(Errand::FindHook);
+        }
+        let troubles = troubles();
+        let troubled = troubles.trackers.iter();
+        let troubled: Troubled<'_> = troubled.map(|one| (key(one.0), *one)).collect();
+        self.update_topics(now, &troubled);
+        let mail = self.write(now, &troubled, &|name, tracker| {
+            Record::new(self.source, 0, wall.0, (troubles.describe)(name, tracker))
+        });
+        let topics = &mut self.contents.topics;
+        topics.retain(|_, topic| topic.is_unfinished());
+        let is_waiting = !troubled.is_empty() || self.contents.notices.due_at().is_some();
+        self.wake_at = is_waiting.then(|| now.after(LOOK_AGAIN));
+        let (mail, listed) = mail?;
+        self.sending = Some(listed);
+        self.contents.next_mail = self.contents.next_mail.saturating_add(1);
+        Some(Errand::Send(mail))
+    }
+
+    /// Gives each troubled cluster a topic, and drops the topics of clusters that the arbiter has forgotten without a last event.
+    fn update_topics(&mut self, now: Time, troubled: &Troubled<'_>) {
+        let topics = &mut self.contents.topics;
+        for (name, (_, tracker)) in troubled {
+            let topic = topics.entry(name.clone()).or_default();
+            topic.forget_closed(tracker);
+        }
+        topics
+            .retain(|name, topic| troubled.contains_key(name) || topic.latest(now, None).is_some());
+    }
+
+    /// Writes the mail that is due, if there is one.
+    fn write(
+        &self,
+        now: Time,
+        troubled: &Troubled<'_>,
+        describe: &dyn Fn(&ClusterName, &Tracker) -> Record,
+    ) -> Option<(Mail, Vec<Listed>)> {
+        let clock = self.clock(now);
+        // After a start, the stored problems are present until the nodes have connected.
+        let has_looked = self.started_at.after(RECONNECTING) <= now;
+        let mut clusters = Vec::new();
+        for (name, topic) in &self.contents.topics {
+            let trouble = troubled.get(name);
+            let tracker = trouble.map(|(_, tracker)| *tracker);
+            let state: Box<dyn Fn() -> Message> = match (topic.latest(now, tracker), trouble) {
+                (Some(latest), _) => Box::new(|| latest.clone()),
+                (None, Some((name, tracker))) if has_looked && tracker.is_settled(now) => {
+                    Box::new(move || Message::new(clock, &describe(name, tracker)))
+                }
+                (None, _) => continue,
+            };
+            clusters.push(Cluster {
+                open: tracker.map_or_else(Vec::new, |it| it.current_problems(now)),
+                has_news: topic.has_news(now, tracker),
+                name,
+                topic,
+                state,
+            });
+        }
+        let is_due_by = |one: &Cluster<'_>, at| one.has_news || one.topic.needs_reminder_by(at);
+        let notices = &self.contents.notices;
+        let has_notice = notices.due_at().is_some_and(|at| at <= clock);
+        if !has_notice && !clusters.iter().any(|one| is_due_by(one, clock)) {
             return None;
         }
         // Reminders that are nearly due go along, so that they stay in one mail.
-        let (due, others): (Vec<_>, Vec<_>) = self
-            .contents
-            .topics
-            .iter()
-            .filter(|(_, topic)| topic.has_news() || topic.is_unresolved())
-            .partition(|(_, topic)| {
-                topic.has_news() || topic.remind_at().is_some_and(|at| at <= now + HOUR)
-            });
-        let clusters: Vec<String> = due.iter().map(|(name, _)| (*name).clone()).collect();
-        let notices: Vec<_> = self.contents.notices.unsent().collect();
-        let mail = compose(now, due, &others, &notices);
-        for name in &clusters {
-            if let Some(topic) = self.contents.topics.get_mut(name) {
-                topic.on_composed();
-            }
-        }
-        self.sending = Sending::Running { clusters, failures };
-        self.batch = None;
-        self.contents.next_mail += 1;
-        Some(mail)
+        let (mut due, others): (Vec<_>, Vec<_>) = clusters
+            .into_iter()
+            .filter(|one| one.has_news || one.topic.is_unfinished())
+            .partition(|one| is_due_by(one, clock + HOUR));
+        let mail = compose(clock, &mut due, &others, &notices.unsent());
+        let listed = due.into_iter().map(|one| (one.name.to_owned(), one.open));
+        Some((mail, listed.collect()))
     }
 
-    /// Handles the result of the last mail.
+    /// Handles the result of the last errand.
     pub fn on_delivery(&mut self, now: Time, delivery: Delivery) {
-        let Sending::Running { clusters, failures } = take(&mut self.sending) else {
+        let Some(listed) = self.sending.take() else {
             return;
         };
-        let (now, mail) = (self.clock(now), self.contents.next_mail - 1);
-        self.wake_at = Some(now);
+        let was_mail = replace(&mut self.has_hook, delivery != Delivery::Disabled);
+        let last_pause = take(&mut self.backoff);
         let pause = match delivery {
-            Delivery::Accepted => {
-                for name in clusters {
-                    if let Some(topic) = self.contents.topics.get_mut(&name) {
-                        topic.on_delivered(now, mail);
-                    }
-                }
-                self.contents.notices.on_delivered(mail);
-                self.is_changed = true;
-                return;
+            Delivery::Accepted if was_mail => {
+                self.on_accepted(now, listed);
+                Millis(0)
             }
-            Delivery::Deferred => (1_000 << failures.min(5)).min(30_000),
-            Delivery::Rejected => 5 * MINUTE,
+            Delivery::Accepted => Millis(0),
+            Delivery::Deferred => {
+                self.backoff = Millis(2 * last_pause.0).clamp(Millis(1_000), LONGEST_RETRY);
+                self.backoff
+            }
+            Delivery::Rejected => AFTER_REJECTION,
             Delivery::Disabled => {
                 self.silence();
-                MINUTE
+                LONGEST_RETRY
             }
         };
-        let failures = if delivery == Delivery::Deferred {
-            failures.saturating_add(1)
-        } else {
-            0
-        };
-        // News that has arrived in the meantime gets an attempt of its own.
-        let retry_at = if self.batch.is_some() {
-            now
-        } else {
-            now + pause
-        };
-        self.sending = Sending::Failed { retry_at, failures };
+        // News that has arrived in the meantime keeps its own deadline.
+        if self.gather_until.is_none() {
+            self.wake_at = Some(now.after(pause));
+        }
     }
 
+    fn on_accepted(&mut self, now: Time, listed: Vec<Listed>) {
+        let (clock, mail) = (self.clock(now), self.contents.next_mail - 1);
+        for (name, open) in listed {
+            let topic = self.contents.topics.entry(name).or_default();
+            topic.on_delivered(clock, mail, open);
+        }
+        self.contents.notices.on_delivered(mail);
+        self.is_changed = true;
+    }
+
+    /// Drops all news, because mail is switched off. Only the clusters whose alarms have been mailed are remembered.
     fn silence(&mut self) {
         self.is_changed |= take(&mut self.contents.notices) != Notices::default();
         for topic in self.contents.topics.values_mut() {
-            let before = topic.clone();
-            topic.on_silenced();
-            self.is_changed |= *topic != before;
+            self.is_changed |= topic.silence();
         }
+        let topics = &mut self.contents.topics;
+        topics.retain(|_, topic| topic.is_unfinished());
     }
 
     const fn clock(&self, now: Time) -> u64 {
         self.origin + now.as_millis()
     }
-
-    fn wake_by(&mut self, at: u64) {
-        self.wake_at = Some(self.wake_at.map_or(at, |planned| planned.min(at)));
-    }
-
-    /// Ends the pause after a failure at this time, because the mail server may be back.
-    fn retry_by(&mut self, at: u64) {
-        if let Sending::Failed { retry_at, .. } = &mut self.sending {
-            *retry_at = at.min(*retry_at);
-        }
-        self.wake_by(at);
-    }
-
-    /// Waits briefly for the news of other clusters.
-    fn gather(&mut self, now: u64) {
-        let limit = self.batch.map_or(now + LONGEST_GATHER, |batch| batch.limit);
-        let due_at = limit.min(now + GATHER);
-        self.batch = Some(Batch { due_at, limit });
-        self.retry_by(due_at);
-    }
-
-    fn advance(&mut self, now: u64) {
-        let mut has_news = false;
-        for topic in self.contents.topics.values_mut() {
-            has_news |= topic.advance(now, self.contents.next_mail);
-        }
-        self.contents
-            .topics
-            .retain(|_, topic| !topic.is_finished(now));
-        if has_news {
-            self.is_changed = true;
-            self.gather(now);
-        }
-    }
-
-    fn due_at(&self, now: u64) -> Option<u64> {
-        let news_at = self.batch.map_or(now, |batch| batch.due_at);
-        self.contents
-            .topics
-            .values()
-            .filter_map(|topic| {
-                if topic.has_news() {
-                    Some(news_at)
-                } else {
-                    topic.remind_at()
-                }
-            })
-            .chain(self.contents.notices.due_at())
-            .min()
-    }
 }
 
-/// A mail waits until no cluster has had news for this long. The heartbeats of nodes with the C version are 8 s apart.
-const GATHER: u64 = 8_000;
-const LONGEST_GATHER: u64 = 30_000;
+/// The clusters that have problems, by the name of their topic.
+type Troubled<'a> = BTreeMap<String, (&'a ClusterName, &'a Tracker)>;
 
-/// Limit for the clusters with recent problems, because a client can use any name.
+/// Returns the name of the topic of a cluster.
+fn key(cluster: &ClusterName) -> String {
+    short(&cluster.to_string())
+}
+
+/// The arbiter waits until no cluster has had news for this long. The heartbeats of nodes with the C version are 8 s apart.
+const GATHER: Millis = Millis(8_000);
+const LONGEST_GATHER: Millis = Millis(30_000);
+
+/// Interval at which the outbox checks whether a reminder or delayed news is due.
+const LOOK_AGAIN: Millis = Millis(10_000);
+
+const LONGEST_RETRY: Millis = Millis(30_000);
+const AFTER_REJECTION: Millis = Millis(300_000);
+
+/// Keeps the sums of times from overflowing, whatever a file says.
+const LATEST_ORIGIN: u64 = u64::MAX / 2;
+
+/// Limit for the clusters with unsent news, because a client can use any name.
 const MAX_TOPICS: usize = 16_384;
 
 /// Number of clusters whose events are stored with their long texts, so that a start can read the file quickly.

@@ -7,8 +7,8 @@ use crate::report::HooksReport;
 use std::path::PathBuf;
 use tokio::sync::{mpsc, oneshot, watch};
 
-/// A mail, and the channel for its result.
-pub(super) type Job = (Input, oneshot::Sender<Delivery>);
+/// A mail, and the channel for its result. A job without a mail only asks whether there is a mail hook.
+pub(super) type Job = (Option<Input>, oneshot::Sender<Delivery>);
 
 /// Returns the index of the hook that gets mails instead of events.
 ///
@@ -29,8 +29,8 @@ pub(super) async fn serve(
 ) {
     while let Some((input, answer)) = jobs.recv().await {
         let hooks = find::hooks(&path, owner).hooks;
-        let delivery = match position(&hooks).map(|index| &hooks[index]) {
-            Some(hook) => {
+        let delivery = match (position(&hooks).map(|index| &hooks[index]), input) {
+            (Some(hook), Some(input)) => {
                 let (run, outcome) = runner.run_one(hook, &input, Mode::Retried).await;
                 results.send_modify(|report| results::store(report, [(hook.clone(), run)]));
                 match outcome {
@@ -39,7 +39,8 @@ pub(super) async fn serve(
                     Outcome::TryAgain => Delivery::Deferred,
                 }
             }
-            None => Delivery::Disabled,
+            (Some(_), None) => Delivery::Accepted,
+            (None, _) => Delivery::Disabled,
         };
         // The daemon may be stopping.
         let _ = answer.send(delivery);

@@ -13,7 +13,7 @@ mod run;
 
 use super::Records;
 use crate::base::{Facts, Level, Repeats};
-use crate::events::{Delivery, EventKind, Outbox, Record, Source};
+use crate::events::{Delivery, Errand, EventKind, Outbox, Record, Source, Troubles};
 use crate::io::clock;
 use crate::io::ipc_server::{Question, Then};
 use crate::io::log::{tell, tell_of};
@@ -60,13 +60,17 @@ pub struct HookControl {
 
 impl HookControl {
     /// Starts to send the mail that is due, if there is one.
-    pub fn send_mail(&mut self, source: Source, outbox: &mut Outbox) {
-        if let Some(mail) = outbox.poll(clock::now()) {
-            let (answer, delivery) = oneshot::channel();
-            // If hooks are disabled, this drops `answer`.
-            let _ = self.mails.try_send((Input::of_mail(source, mail), answer));
-            self.delivery = Some(delivery);
-        }
+    pub fn send_mail<'a>(&mut self, outbox: &mut Outbox, troubles: impl FnOnce() -> Troubles<'a>) {
+        let now = clock::now();
+        let input = match outbox.poll(now, clock::wall_moment(now), troubles) {
+            Some(Errand::Send(mail)) => Some(Input::of_mail(outbox.source(), mail)),
+            Some(Errand::FindHook) => None,
+            None => return,
+        };
+        let (answer, delivery) = oneshot::channel();
+        // If hooks are disabled, this drops `answer`.
+        let _ = self.mails.try_send((input, answer));
+        self.delivery = Some(delivery);
     }
 
     /// Waits for the result of a mail. Never completes if none is on its way. Cancel safe.

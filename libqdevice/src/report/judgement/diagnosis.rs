@@ -40,15 +40,8 @@ impl<'a> Diagnosis<'a> {
 
     /// Returns all problems that are present. A report cannot show a clean shutdown, so every absent node is missing.
     pub(crate) fn problems(&self) -> BTreeSet<Problem> {
-        let status = self
-            .shown()
-            .next()
-            .map(|first| Problem::Status(first.rule.state));
-        self.matches
-            .iter()
-            .flat_map(|found| self.raised_by(found))
-            .chain(status)
-            .collect()
+        let matches = self.matches.iter();
+        matches.flat_map(|found| self.raised_by(found)).collect()
     }
 
     pub(crate) fn level(&self) -> HealthLevel {

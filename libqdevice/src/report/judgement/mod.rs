@@ -1,25 +1,25 @@
 //! Judges the health of a node from its report, which may come from an older daemon.
 //!
 //! `rules` has the table from which `diagnosis` derives the problems of a node. `wording`, `link`, `change`, `agreement` and
-//! `forced` then put the most urgent one into words.
+//! `forced` then put the most urgent one into words. `cluster` has the table for an arbiter's view of a cluster.
 
 mod agreement;
 mod case;
 mod change;
-mod condition;
+mod cluster;
 mod diagnosis;
 mod forced;
 mod link;
 mod rules;
 mod wording;
 
-pub use condition::{cluster_condition, node_condition};
+pub use cluster::{ClusterDiagnosis, cluster_condition};
 pub(crate) use diagnosis::Diagnosis;
 pub use link::{RENAME_CLUSTER, same_on_all_nodes};
-pub use wording::CANCEL_WAIT;
+pub use wording::{BROKEN_LINK_FIX, CANCEL_WAIT};
 
 use super::device::DeviceReport;
-use super::health::{Health, NoTakeOver};
+use super::health::{Condition, Health, NoTakeOver};
 use super::quorum::QuorumView;
 use case::Case;
 
@@ -37,6 +37,17 @@ pub fn judge(report: &DeviceReport, votequorum: Option<&QuorumView>) -> Health {
 /// Returns the same as [`judge`], for an output that shows the quorum elsewhere.
 pub fn diagnose(report: &DeviceReport, votequorum: Option<&QuorumView>) -> Health {
     Diagnosis::of(report, votequorum).health()
+}
+
+/// Returns the level of a node. The cause is its most urgent problem.
+pub fn node_condition(report: &DeviceReport) -> Condition {
+    let diagnosis = Diagnosis::of(report, None);
+    let health = diagnosis.health();
+    Condition {
+        level: diagnosis.level(),
+        cause: health.state,
+        text: health.finding.text,
+    }
 }
 
 /// Checks whether an administrator may let the arbiters in corosync.conf count without the other nodes.

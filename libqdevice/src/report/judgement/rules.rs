@@ -3,6 +3,7 @@
 use super::case::{Case, Words, denies_vote, is_missing, is_slow};
 use crate::base::Heuristics;
 use crate::report::checks::Severity;
+use crate::report::code::Code;
 use crate::report::device::AwaitedFor;
 use crate::report::health::HealthState;
 
@@ -40,6 +41,12 @@ pub(super) const RULES: &[Rule] = &[
         words: |case| case.forced(),
     },
     Rule {
+        state: HealthState::RingStalled,
+        severity: |case| error_if(case.report.ring_stalled),
+        raises: Raises::Fault,
+        words: |_| Case::ring_stalled(),
+    },
+    Rule {
         state: HealthState::OtherName,
         severity: |case| {
             error_if(!case.report.yields_to.is_empty() || !case.report.other_name.is_empty())
@@ -75,7 +82,7 @@ pub(super) const RULES: &[Rule] = &[
         state: HealthState::VoteNotCounted,
         severity: vote_not_counted,
         raises: Raises::Fault,
-        words: |case| case.vote_not_counted(),
+        words: |case| case.unfinished(Code::VoteNotCounted),
     },
     Rule {
         state: HealthState::NoArbiter,
@@ -129,7 +136,7 @@ pub(super) const RULES: &[Rule] = &[
         state: HealthState::ChangingArbiters,
         severity: changing_arbiters,
         raises: Raises::Fault,
-        words: |case| case.changing_arbiters(),
+        words: |case| case.unfinished(Code::ChangingArbiters),
     },
     Rule {
         state: HealthState::NodeMissing,
@@ -147,7 +154,7 @@ pub(super) const RULES: &[Rule] = &[
         state: HealthState::ArbiterMissing,
         severity: |case| warning_if(case.servers.iter().any(is_missing)),
         raises: Raises::Arbiters,
-        words: |case| case.arbiter_missing(),
+        words: |case| case.lost(Code::ArbiterMissing, is_missing),
     },
     Rule {
         state: HealthState::HeuristicsFail,

@@ -1,6 +1,6 @@
 //! Descriptions and fixes for the rules about votes, nodes and settings. Each is called only if its rule applies.
 
-use super::case::{Case, TAKE_OVER, Words, denies_vote, is_missing};
+use super::case::{Case, TAKE_OVER, Words, denies_vote};
 use crate::base::Heuristics;
 use crate::report::code::Code;
 use crate::report::device::BackingServer;
@@ -97,10 +97,6 @@ impl Case<'_> {
             }
         );
         Words::new(Code::CannotStore, text, by_hand(remedy))
-    }
-
-    pub(super) fn vote_not_counted(&self) -> Words {
-        self.unfinished(Code::VoteNotCounted)
     }
 
     pub(super) fn no_arbiter(&self) -> Words {
@@ -208,10 +204,6 @@ impl Case<'_> {
         }
     }
 
-    pub(super) fn changing_arbiters(&self) -> Words {
-        self.unfinished(Code::ChangingArbiters)
-    }
-
     pub(super) fn node_missing(&self) -> Words {
         Words::new(
             Code::NodeMissing,
@@ -220,8 +212,10 @@ impl Case<'_> {
         )
     }
 
-    pub(super) fn arbiter_missing(&self) -> Words {
-        self.lost(Code::ArbiterMissing, is_missing)
+    pub(super) fn ring_stalled() -> Words {
+        let text = "corosync cannot complete a new membership, probably because this node reaches only part of the cluster. \
+            Its quorum state may be outdated";
+        Words::new(Code::Split, text, by_hand(BROKEN_LINK_FIX))
     }
 
     pub(super) fn heuristics_fail() -> Words {
@@ -261,3 +255,7 @@ fn has_lost_wait(view: &QuorumView) -> bool {
 
 /// Second fix for a partition that waits for all nodes.
 pub const CANCEL_WAIT: &str = "If you are sure that the missing nodes are down, run corosync-cmapctl -s quorum.cancel_wait_for_all u8 1";
+
+/// Fix for rings that never complete. Restarting a daemon would end the wait that protects diskless SBD.
+pub const BROKEN_LINK_FIX: &str = "repair the network between the nodes (corosync-cfgtool -s on each node shows its links), or \
+    power off a node at one end of the broken link. Do not restart the daemons or the arbiter";

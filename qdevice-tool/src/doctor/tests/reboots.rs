@@ -82,6 +82,18 @@ fn late_check_delays_only_a_reboot() {
 }
 
 #[test]
+fn stalled_corosync_is_not_restarted() {
+    let mut situation = Node::new(&conf()).running(|_, report| report.ring_stalled = true);
+    situation.site.corosync = Err(Unknown("corosync is not responding".to_owned()));
+    let findings = diagnose(&situation).findings;
+    let codes: Vec<Code> = findings.iter().map(|finding| finding.code).collect();
+    assert!(
+        codes.contains(&Code::Split) && !codes.contains(&Code::CheckFailed),
+        "{findings:?}"
+    );
+}
+
+#[test]
 fn missing_right_is_only_named() {
     let mut situation = with_sbd(Err(Unknown("the disk cannot be opened".to_owned())));
     situation.machine.is_root = false;

@@ -247,6 +247,7 @@ impl VotequorumClient {
                 "corosync cannot complete a new membership, probably because this node reaches only part of the cluster. \
                  Fix: repair the network between the nodes (corosync-cfgtool -s shows the links)"
             );
+            self.report(Event::RingStalled);
         }
         if !is_excluded || !sbd::runs_without_disk() {
             return result;

@@ -79,6 +79,8 @@ const SEARCH: &[(&str, &str)] = &[
     ("guards", "GUARD_FROM=$SEED GUARD_WALKS=5000 cargo test --profile campaign -p model --test guards walk"),
     // Harmful orders and interruptions of `join`, `arbiters set` and `remove`, wrong verdicts, and fixes that fail.
     ("planner", "PLANNER_FROM=$SEED cargo xtask test --lib -- commands_reach verdict_holds"),
+    // Histories of faults and planned work in which an alarm is missing, a mail is false, or there are too many.
+    ("alarms", "HEALTH_SEEDS=$SEED..$(($SEED + 500)) cargo xtask test --lib -- health::tests::histories"),
     // Another version may create other mutants than those in tests/mutants/survivors.txt.
     ("mutants", "cargo mutants --version || cargo install --locked cargo-mutants@27.1.0
         tests/mutants/run.sh --re '^libqdevice/src/[a-z]*/guard/' --sharding round-robin --shard $(($SEED % 150))/150"),

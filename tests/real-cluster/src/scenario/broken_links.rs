@@ -9,6 +9,7 @@ use crate::cluster::{Cluster, EVENT_TIMEOUT};
 use crate::conf::{Conf, Device, Transport};
 use crate::interrupt;
 use crate::messages::{PROXMOX_WATCHDOG, Senders};
+use crate::program::Side;
 use crate::quorum_status::Flag;
 use crate::sbd;
 use anyhow::{Result, ensure};
@@ -21,6 +22,12 @@ pub(super) fn scenarios() -> Vec<Scenario> {
             "broken-link-eight",
             "default times: two of eight nodes lose each other; the majority delivers messages before Proxmox VE would reset it",
             only_ours(majority_resumes),
+        )
+        .by_name_only(),
+        Scenario::new(
+            "broken-link-advice",
+            "default times: two of three nodes lose each other; status says that the rings have stalled, and advises no restart",
+            only_ours(status_names_the_link),
         )
         .by_name_only(),
     ];
@@ -144,6 +151,33 @@ fn majority_resumes(stage: &Stage<'_>) -> Result<Outcome> {
             pause < PROXMOX_WATCHDOG,
             "Proxmox VE would have reset the majority"
         );
+        Ok(())
+    })
+}
+
+fn status_names_the_link(stage: &Stage<'_>) -> Result<Outcome> {
+    let mut conf = Conf::with_default_times(3);
+    (conf.transport, conf.device.algorithm) = (Transport::Knet, Algorithm::Lms);
+    stage.with_cluster_tolerating(Duration::MAX, conf, |cluster, _| {
+        cluster.watch_rarely()?;
+        cluster.boot()?;
+        split(cluster, &[2], &[3])?;
+        let has_stalled = |node| -> Result<bool> {
+            let report = cluster.qdevice_tool(node, Side::Ours, &["-s", "--json"])?;
+            Ok(report.stdout.contains("\"state\":\"ring-stalled\""))
+        };
+        let stalled = interrupt::until("a node with stalled rings", PROXMOX_WATCHDOG, || {
+            interrupt::pause(Duration::from_secs(1))?;
+            Ok((1..=3).find(|node| has_stalled(*node).unwrap_or(false)))
+        })?;
+        for node in [stalled].into_iter().chain(1..=3) {
+            let status = cluster.qdevice_tool(node, Side::Ours, &["status"])?.stdout;
+            let names_link = node != stalled || status.contains("repair the network");
+            ensure!(
+                names_link && !status.contains("systemctl restart"),
+                "node {node}: {status}"
+            );
+        }
         Ok(())
     })
 }

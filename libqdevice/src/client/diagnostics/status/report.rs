@@ -105,6 +105,7 @@ pub fn device_report(node: &Node, heading: Heading, wall: Wall<'_>) -> DeviceRep
         heuristics: view.heuristics.report(&config.heuristics),
         certificates: Vec::new(),
         stalled_ms: None,
+        ring_stalled: false,
         history: changes.collect(),
     }
 }

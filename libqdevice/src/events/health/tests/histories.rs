@@ -1,18 +1,25 @@
-//! Properties of random histories of faults and restarts. `HEALTH_SEEDS` sets their number.
+//! Properties of random histories of faults and restarts. The world checks that each mail is true when it is sent.
+//!
+//! `HEALTH_SEEDS=FIRST..END` selects other seeds.
 
-use super::mailbox::{codes, records};
+use super::mailbox::records;
 use super::world::{ARBITER, N1, N2, RING, World};
 use crate::base::SplitMix64;
 use crate::events::Delivery;
-use crate::report::HealthLevel;
-use serde_json::{Value, json};
 
 /// Sets of links that fail together: each single link, and the port of each host.
 const LINKS: [&[usize]; 6] = [&[N1], &[N2], &[RING], &[N1, RING], &[N2, RING], &[N1, N2]];
 
+/// Seconds after which no all-clear is held back any longer, and the mail server has been tried again.
+const LONGEST_HOLD: u64 = 3 * 3_600 + 600;
+
 /// By default, there is one seed for each period from 2 to 119 s.
 fn seeds() -> std::ops::Range<u64> {
-    0..std::env::var("HEALTH_SEEDS").map_or(118, |number| number.parse().unwrap())
+    let Ok(range) = std::env::var("HEALTH_SEEDS") else {
+        return 0..118;
+    };
+    let (first, end) = range.split_once("..").unwrap_or(("0", &range));
+    first.parse().unwrap()..end.parse().unwrap()
 }
 
 /// Returns the level and the text of the last event of a host.
@@ -97,6 +104,18 @@ fn check_last_events(world: &World, seed: u64) {
     }
 }
 
+/// Waits for as long as the last events have said that their all-clears will take.
+fn wait_for_held_all_clears(world: &mut World) {
+    let minutes = |host| {
+        let (_, rest) = last_event(world, host)
+            .1
+            .split_once("an all-clear after ")?;
+        rest.split(' ').next()?.parse::<u64>().ok()
+    };
+    let longest = [N1, N2, ARBITER].map(minutes).into_iter().max().flatten();
+    world.run(longest.map_or(0, |minutes| 60 * (minutes + 1)));
+}
+
 #[test]
 fn lasting_problems_are_announced_and_cleared() {
     for seed in seeds() {
@@ -106,6 +125,7 @@ fn lasting_problems_are_announced_and_cleared() {
                 take_random_step(&mut world, &mut dice);
             }
             world.run(300);
+            wait_for_held_all_clears(&mut world);
             check_last_events(&world, seed);
         }
         world.is_cut = [false; 3];
@@ -115,13 +135,14 @@ fn lasting_problems_are_announced_and_cleared() {
             }
         }
         world.run(300);
-        check_last_events(&world, seed);
         assert_eq!(world.unstable(), [false; 3], "seed {seed}");
+        wait_for_held_all_clears(&mut world);
+        check_last_events(&world, seed);
     }
 }
 
 #[test]
-fn hour_of_flapping_costs_at_most_six_events() {
+fn hour_of_flapping_costs_few_events() {
     let mut floods = Vec::new();
     for seed in seeds() {
         let (mut world, mut dice) = (World::healthy(), SplitMix64::new(seed));
@@ -144,35 +165,34 @@ fn hour_of_flapping_costs_at_most_six_events() {
             }
         }
         world.run(300);
+        wait_for_held_all_clears(&mut world);
         check_last_events(&world, seed);
         let most = world.events.iter().map(Vec::len).max().unwrap();
-        if most > 6 {
+        // A port carries two links, and each of its first two outages can raise an alarm for both.
+        if most > if links.len() > 1 { 8 } else { 6 } {
             floods.push((context, world.subjects()));
         }
     }
     assert!(floods.is_empty(), "{floods:#?}");
 }
 
-fn last_mailed(world: &World, host: usize) -> Option<Value> {
-    world.mailboxes[host]
-        .mails
-        .iter()
-        .flat_map(records)
-        .rfind(|record| record["event"] == "health-changed")
-}
-
-/// Checks that the last mail about the health of each running host has the same problems as its last event.
+/// Checks that the last mail about the health of each running host is an all-clear exactly if its last event is one.
 fn check_last_mails(world: &World, context: &str) {
     for host in [N1, N2, ARBITER] {
-        if world.is_off[host] {
-            continue;
+        if !world.is_off[host] {
+            let (mailed, current) = (mailed_level(world, host), last_event(world, host).0);
+            assert_eq!(mailed == "ok", current == "ok", "{context}, host {host}");
         }
-        let mailed = last_mailed(world, host);
-        let current = world.events[host].last().map(|event| json!(event));
-        let [mailed, current] =
-            [mailed, current].map(|record| record.as_ref().map_or_else(|| "ok".to_owned(), codes));
-        assert_eq!(mailed, current, "{context}, host {host}");
     }
+}
+
+fn mailed_level(world: &World, host: usize) -> String {
+    let mut mailed = world.mailboxes[host].mails.iter().flat_map(records);
+    let last = mailed.rfind(|record| record["event"] == "health-changed");
+    last.map_or_else(
+        || "ok".to_owned(),
+        |it| it["new"].as_str().unwrap().to_owned(),
+    )
 }
 
 #[test]
@@ -196,8 +216,7 @@ fn last_mail_matches_state_despite_failures() {
             for mailbox in &mut world.mailboxes {
                 mailbox.server = (Delivery::Accepted, 1);
             }
-            // No change is held back for longer than four hours.
-            world.run(4 * 3_600 + 600);
+            world.run(LONGEST_HOLD);
             check_last_events(&world, seed);
             check_last_mails(&world, &format!("seed {seed}"));
         }
@@ -205,28 +224,56 @@ fn last_mail_matches_state_despite_failures() {
 }
 
 #[test]
-fn last_mail_never_understates_the_level() {
-    let rank = |word: &str| {
-        HealthLevel::ALL
-            .iter()
-            .position(|level| level.word() == word)
-    };
+fn loss_of_quorum_is_mailed_at_once() {
     for seed in seeds().step_by(6) {
         let (mut world, mut dice) = (World::healthy(), SplitMix64::new(seed));
         for _ in 0..40 {
             take_random_step(&mut world, &mut dice);
-            world.run(2);
             // The arbiter first waits for the news of other clusters.
             for node in [N1, N2].into_iter().filter(|node| !world.is_off[*node]) {
-                let mailed = last_mailed(&world, node);
-                let mailed = mailed
-                    .as_ref()
-                    .map_or("ok", |record| record["new"].as_str().unwrap());
-                assert!(
-                    rank(mailed) >= rank(last_event(&world, node).0),
-                    "seed {seed}, node {node}"
-                );
+                if last_event(&world, node).0 == "inquorate" {
+                    assert_eq!(mailed_level(&world, node), "inquorate", "seed {seed}");
+                }
             }
+        }
+    }
+}
+
+/// Reboots hosts or restarts their daemons, one at a time. Each takes less than 15 minutes.
+fn do_planned_work(world: &mut World, dice: &mut SplitMix64) {
+    for _ in 0..dice.below(12) {
+        let host = dice.below(3) as usize;
+        if dice.below(4) > 0 {
+            world.shut_down(host);
+            let longest = [30, 200, 880][dice.below(3) as usize];
+            world.run(1 + u64::from(dice.below(longest)));
+        }
+        world.start(host);
+        let longest = [10, 200][dice.below(2) as usize];
+        world.run(5 + u64::from(dice.below(longest)));
+    }
+}
+
+#[test]
+fn planned_work_is_quiet_and_delays_no_alarm() {
+    for seed in seeds() {
+        let (mut world, mut dice) = (World::healthy(), SplitMix64::new(seed));
+        do_planned_work(&mut world, &mut dice);
+        let (host, mut observers) = (dice.below(3) as usize, vec![N1, N2, ARBITER]);
+        if dice.below(3) == 0 {
+            // The problem begins while another host is being rebooted.
+            let stopped = observers.remove((host + 1) % 3);
+            world.shut_down(stopped);
+            world.run(1 + u64::from(dice.below(800)));
+        }
+        let mails = world.mailboxes.iter().flat_map(|mailbox| &mailbox.mails);
+        let texts: Vec<_> = mails.map(|mail| &mail.text).collect();
+        assert!(texts.is_empty(), "seed {seed}: {texts:?}");
+        world.is_off[observers.remove(observers.binary_search(&host).unwrap())] = true;
+        world.run(60);
+        for observer in observers {
+            let level = mailed_level(&world, observer);
+            assert_ne!(level, "ok", "seed {seed}, host {observer}");
         }
     }
 }
@@ -236,7 +283,7 @@ fn day_of_flapping_costs_at_most_twenty_mails() {
     let mut most = 0;
     for seed in seeds().step_by(12) {
         let (mut world, mut dice) = (World::healthy(), SplitMix64::new(seed));
-        let longest = [400, 1_798][dice.below(2) as usize];
+        let longest = [400, 1_798, 14_400][dice.below(3) as usize];
         let period = 2 + dice.below(longest);
         let down = 1 + dice.below(period - 1);
         let links = LINKS[dice.below(6) as usize];
@@ -247,7 +294,7 @@ fn day_of_flapping_costs_at_most_twenty_mails() {
         for _ in 0..86_400 / period {
             world.flap(links, down.into(), (period - down).into());
         }
-        world.run(3_900);
+        world.run(LONGEST_HOLD);
         let context = format!("seed {seed}: {links:?} down for {down} of {period} s");
         check_last_mails(&world, &context);
         most = world

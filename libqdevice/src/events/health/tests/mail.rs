@@ -1,9 +1,11 @@
 //! The mails of n1, n2 and the arbiter, judged by the codes in their JSON.
 
-use super::mailbox::{Mailbox, records};
-use super::world::{ARBITER, N1, N2, RING, World, node_report};
+use super::mailbox::{Mailbox, no_troubles, records};
+use super::world::{
+    APPEARED, ARBITER, HEALTHY_CLUSTER, N1, N2, RING, World, node_report, of_cluster, troubles,
+};
 use crate::base::{ClusterName, NodeId, NodeName, Time};
-use crate::events::{Delivery, Event, EventKind, NodeHealth, Record, Source};
+use crate::events::{ClusterHealth, Delivery, Event, EventKind, NodeHealth, Record, Source};
 use crate::report::{ConfiguredNode, ConnectionState};
 use serde_json::{Value, json};
 
@@ -52,7 +54,7 @@ fn incident_during_mail_outage_is_still_reported() {
     set_servers(&mut world, Delivery::Accepted);
     world.run(40);
     let alarm = world.events[N2][0].summary.clone().unwrap();
-    assert!(world.mailboxes[N2].mails[0].subject.contains(&alarm));
+    assert!(world.mailboxes[N2].mails[0].text.contains(&alarm));
     assert_eq!(world.mails(), ["ok"; 3]);
 }
 
@@ -85,7 +87,7 @@ fn long_names_fit_into_a_line() {
         .collect();
     (report.membership, report.quorate) = (vec![NodeId(1)], false);
     report.link.state = ConnectionState::Connecting;
-    let (mut health, mut mailbox) = (NodeHealth::default(), Mailbox::default());
+    let (mut health, mut mailbox) = (NodeHealth::default(), Mailbox::new(Source::Qdevice));
     health.update(at(0), &report);
     let event = health.update(at(120), &report).unwrap();
     assert!(
@@ -94,9 +96,9 @@ fn long_names_fit_into_a_line() {
             .len()
             > 998
     );
-    mailbox.note(at(120), Source::Qdevice, event.clone());
-    mailbox.step(at(120), None);
-    assert!(mailbox.mails[0].records[0].len() <= 998);
+    mailbox.note(at(120), of_cluster(event.clone()));
+    mailbox.send(at(120), &|| troubles(at(120), &health, &report));
+    assert!(mailbox.mails[0].records[0].len() <= 990);
     assert!(mailbox.mails[0].text.contains(&event.text.unwrap()));
     assert_eq!(
         mailbox.take_codes(),
@@ -112,7 +114,7 @@ fn reset_does_not_turn_a_shutdown_into_a_failure() {
         world.run(60);
         world.disconnect(N2, "closed");
     }
-    world.run(300);
+    world.run(900);
     assert_eq!(world.mails(), ["", STOPPED, STOPPED]);
 }
 
@@ -139,7 +141,7 @@ fn shutdown_of_a_cluster_differs_from_a_crash() {
     let [planned, crashed] = [planned, crashed].map(|mut world| {
         world.run(60);
         world.start(ARBITER);
-        world.run(300);
+        world.run(920);
         assert_eq!(world.mailboxes[ARBITER].mails.len(), 1);
         last_record(&world, ARBITER)
     });
@@ -195,25 +197,39 @@ fn clean_boot_and_short_outage_send_nothing() {
 
 #[test]
 fn lost_clusters_share_their_mails() {
-    let mut world = World::healthy();
-    world.flap(&[N1, N2], 60, 60);
     for clusters in [41, 5_000] {
-        let mut mailbox = Mailbox::default();
-        for (start, event) in [0, 100].into_iter().zip(&world.events[ARBITER]) {
-            for second in 0..100 {
-                for number in (0..clusters).filter(|number| number % 12 == second) {
-                    let cluster = Some(ClusterName::new(number.to_string()));
-                    mailbox.note(
-                        at(start + second),
-                        Source::Qnetd,
-                        Event {
-                            cluster,
-                            ..event.clone()
-                        },
-                    );
-                }
-                mailbox.step(at(start + second), None);
+        let (mut health, mut mailbox) = (ClusterHealth::default(), Mailbox::new(Source::Qnetd));
+        for second in 0..300 {
+            // The clusters appear, vanish and return, each time within 12 s.
+            let (now, is_gone) = (at(second), second / 100 == 1);
+            let has_changed = |number: u64| number % 12 <= second % 100;
+            for number in (0..clusters).filter(|number| number % 12 == second % 100) {
+                let cluster = Some(ClusterName::new(number.to_string()));
+                let kind = if is_gone {
+                    EventKind::ClusterGone
+                } else {
+                    APPEARED
+                };
+                health.note(
+                    now,
+                    &Event {
+                        cluster,
+                        ..kind.into()
+                    },
+                );
             }
+            let report_of = |name: &ClusterName| {
+                let was_gone = second / 100 == 2;
+                let has_changed = has_changed(name.to_string().parse().unwrap());
+                let is_gone = if has_changed { is_gone } else { was_gone };
+                (!is_gone).then(|| HEALTHY_CLUSTER.clone())
+            };
+            while health.next_deadline().is_some_and(|at| at <= now) {
+                if let Some(event) = health.check_next(now, report_of) {
+                    mailbox.note(now, event);
+                }
+            }
+            mailbox.send(now, &|| health.troubles(now, report_of));
         }
         let [alarm, all_clear] = &mailbox.mails[..] else {
             panic!("{} mails", mailbox.mails.len())
@@ -236,13 +252,16 @@ fn paced_flapping_hides_no_quorum_loss() {
     for _ in 0..20 {
         world.flap(&[N2], 35, 175);
     }
-    assert!(world.events[N2].len() >= 39);
+    assert_eq!(world.events[N2].len(), 5);
     assert_eq!(
         world.mails()[N2],
         ["degraded arbiter-lost"; 3].join(" | ok | ")
     );
     world.flap(&[RING], 8, 0);
-    assert_eq!(world.mails()[N2], "inquorate no-quorum node-missing");
+    assert_eq!(
+        world.mails()[N2],
+        "inquorate arbiter-lost no-quorum node-missing"
+    );
 }
 
 #[test]
@@ -260,6 +279,8 @@ fn recurring_problem_that_stays_is_mailed() {
 fn reminder_follows_after_a_day_and_then_weekly() {
     let mut world = World::healthy();
     world.shut_down(N1);
+    world.run(890);
+    assert_eq!(world.mails(), NONE);
     for days in [1, 7] {
         world.run(120);
         assert_eq!(world.mails(), ["", STOPPED, STOPPED]);
@@ -274,15 +295,15 @@ fn reminder_follows_after_a_day_and_then_weekly() {
 
 #[test]
 fn certificate_warning_is_paced_like_a_reminder() {
-    let mut mailbox = Mailbox::default();
+    let mut mailbox = Mailbox::new(Source::Qdevice);
     let warning = EventKind::CertificateExpiring {
         subject: "CN=K".to_owned(),
         not_after: 1_800_000_000 + 20 * 86_400,
     };
     let mut mailed = Vec::new();
     for day in 0..21 {
-        mailbox.note(at(day * DAY), Source::Qdevice, warning.clone().into());
-        mailbox.step(at(day * DAY), None);
+        mailbox.note(at(day * DAY), warning.clone().into());
+        mailbox.send(at(day * DAY), &no_troubles);
         mailed.extend(mailbox.mails.pop().map(|_| day));
     }
     assert_eq!(mailed, [0, 1, 8, 15, 20]);
@@ -322,16 +343,19 @@ fn rejection_needs_a_missing_node() {
 
 #[test]
 fn removal_of_the_device_closes_its_alarm() {
-    let (mut health, mut mailbox, mut report) =
-        (NodeHealth::default(), Mailbox::default(), node_report(N1));
+    let (mut health, mut report) = (NodeHealth::default(), node_report(N1));
+    let mut mailbox = Mailbox::new(Source::Qdevice);
     report.membership = vec![NodeId(1)];
     health.update(at(0), &report);
-    for event in [health.update(at(120), &report).unwrap(), health.retire()] {
-        mailbox.note(at(120), Source::Qdevice, event);
-        mailbox.step(at(120), None);
+    mailbox.note(
+        at(120),
+        of_cluster(health.update(at(120), &report).unwrap()),
+    );
+    mailbox.send(at(120), &|| troubles(at(120), &health, &report));
+    mailbox.note(at(121), of_cluster(health.retire()));
+    for now in [at(121), at(2 * DAY)] {
+        mailbox.send(now, &|| troubles(now, &health, &report));
     }
-    mailbox.step(at(121), None);
-    mailbox.step(at(2 * DAY), None);
     let reasons: Vec<_> = mailbox
         .mails
         .iter()
@@ -372,32 +396,156 @@ fn rejection_ends_although_a_node_stays_down() {
 }
 
 #[test]
-fn repeat_is_mailed_after_another_all_clear() {
+fn node_that_is_off_is_not_called_rejected() {
+    let mut world = World::healthy();
+    world.is_off[N2] = true;
+    world.run(30);
+    for _ in 0..5 {
+        let address = "a".into();
+        world.note(
+            N2,
+            EventKind::ClientRejected { address },
+            Some("tls-failed"),
+        );
+        world.run(30);
+    }
+    assert_eq!(world.mails()[ARBITER], MISSING);
+}
+
+#[test]
+fn loss_of_quorum_is_mailed_again_after_a_better_level() {
     let mut world = World::healthy();
     for _ in 0..3 {
         world.flap(&[RING], 30, 400);
     }
     world.flap(&[N2], 40, 40);
-    assert_eq!(last_record(&world, N2)["new"], "ok");
+    assert_eq!(last_record(&world, N2)["new"], "degraded");
     world.flap(&[RING], 8, 0);
     assert_eq!(last_record(&world, N2)["new"], "inquorate");
 }
 
 #[test]
-fn end_of_a_recurring_problem_is_named() {
+fn fencing_loop_is_mailed_only_at_first() {
     let mut world = World::healthy();
-    for _ in 0..3 {
-        world.flap(&[N2], 35, 175);
+    for _ in 0..20 {
+        world.flap(&[RING], 20, 0);
+        world.is_off[N2] = true;
+        world.run(60);
+        world.start(N2);
+        world.run(600);
     }
-    world.shut_down(N1);
-    world.run(600);
-    let recurring = world.events[N2][0].summary.as_ref().unwrap();
-    let [.., shutdown, end] = &world.mailboxes[N2].mails[..] else {
-        panic!("too few mails")
+    let mails = world.mailboxes[N2].mails.iter().flat_map(records);
+    let alarms = mails.filter(|record| record["event"] == "health-changed");
+    assert_eq!(alarms.count(), 5);
+}
+
+#[test]
+fn failure_during_planned_work_mentions_the_stop() {
+    let mut world = World::healthy();
+    world.shut_down(ARBITER);
+    world.run(100);
+    world.is_off[N2] = true;
+    world.run(10);
+    let [mail] = &world.mailboxes[N1].mails[..] else {
+        panic!("{:?}", world.mails())
     };
-    assert!(
-        shutdown.text.contains(&format!("3 times: {recurring}")),
-        "{shutdown:?}"
+    assert_eq!(mail.subject, "cluster K: n1 has no quorum (inquorate)");
+    assert!(mail.text.contains("it was probably stopped"), "{mail:?}");
+}
+
+#[test]
+fn stopped_arbiter_stays_planned_across_a_reboot() {
+    let mut world = World::healthy();
+    world.shut_down(ARBITER);
+    world.run(100);
+    world.start(N1);
+    world.run(700);
+    assert_eq!(world.mails(), NONE);
+    world.run(300);
+    assert_eq!(world.mails()[N2], "degraded arbiter-lost");
+}
+
+#[test]
+fn boot_sends_no_reminder_before_it_has_looked() {
+    let mut world = World::healthy();
+    world.is_off[N2] = true;
+    world.run(60);
+    world.mails();
+    world.shut_down(N1);
+    world.shut_down(ARBITER);
+    world.run(2 * DAY);
+    for host in [N1, ARBITER, N2] {
+        world.start(host);
+        world.run(2);
+    }
+    world.run(60);
+    assert_eq!(world.mails(), ["ok", RESTART, "ok"]);
+}
+
+#[test]
+fn grouped_all_clear_is_not_sent_into_a_new_split() {
+    let mut world = World::healthy();
+    world.ring_timeout = 1;
+    world.flap(&[N2], 40, 18);
+    assert_eq!(
+        world.subjects()[ARBITER].rsplit(" | ").next(),
+        Some("all clear")
     );
-    assert!(end.subject.contains(recurring), "{end:?}");
+    world.flap(&[RING], 40, 0);
+    assert_eq!(
+        world.mails()[ARBITER],
+        "degraded node-apart | degraded no-vote"
+    );
+}
+
+#[test]
+fn problem_from_an_older_release_gets_reminders() {
+    let mut world = World::healthy();
+    world.is_off[N2] = true;
+    world.run(60);
+    world.is_off[N1] = true;
+    world.mails();
+    world.mailboxes[N1].file = br#"{"version":1,"cluster":"K","node":1,
+        "open":{"level":"degraded","problems":[[{"node-missing":2},"lasting"]]}}"#
+        .to_vec();
+    world.start(N1);
+    world.run(DAY + 60);
+    let subjects = world.mailboxes[N1].mails.iter().map(|mail| &mail.subject);
+    let down = "cluster K: n2 is down or cut off (degraded)";
+    assert!(subjects.eq([down, &format!("reminder: {down}")]));
+}
+
+#[test]
+fn nothing_is_kept_without_a_mail_hook() {
+    let mut world = World::healthy();
+    set_servers(&mut world, Delivery::Disabled);
+    world.start(ARBITER);
+    world.is_off = [true, true, false];
+    world.run(200);
+    let file: Value = serde_json::from_slice(&world.mailboxes[ARBITER].file).unwrap();
+    assert_eq!(file["others"][0]["open"]["level"], "gone");
+    assert_eq!(file["outbox"]["topics"], json!({}));
+    assert_eq!(file["outbox"]["next_mail"], 0);
+}
+
+#[test]
+fn times_in_a_damaged_file_cause_no_busy_loop() {
+    for time in [0, u64::MAX] {
+        let mut world = World::healthy();
+        world.is_off[N2] = true;
+        world.run(60);
+        world.is_off[ARBITER] = true;
+        let file = &mut world.mailboxes[ARBITER].file;
+        let mut stored: Value = serde_json::from_slice(file).unwrap();
+        stored["outbox"]["saved_at"] = json!(time);
+        stored["outbox"]["topics"]["K"]["remind_at"] = json!(time);
+        *file = serde_json::to_vec(&stored).unwrap();
+        world.start(ARBITER);
+        world.run(600);
+        assert!(
+            world.mailboxes[ARBITER].mails.len() <= 3,
+            "{:?}",
+            world.mails()
+        );
+    }
 }

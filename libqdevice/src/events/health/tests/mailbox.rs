@@ -1,7 +1,9 @@
 //! The outbox of a host, its mail server, and the mails that have arrived.
 
 use crate::base::Time;
-use crate::events::{Delivery, Event, EventKind, Mail, Outbox, Record, Source, StoredAlarms};
+use crate::events::{
+    Delivery, Errand, Event, EventKind, Mail, Outbox, Record, Source, StoredAlarms, Troubles,
+};
 use crate::report::Moment;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, from_str, to_vec};
@@ -15,20 +17,7 @@ pub(super) struct Mailbox {
     /// A slow server delivers a mail before it answers, so a restart can cause a duplicate.
     pub(super) mails: Vec<Mail>,
     problems: Value,
-    file: Vec<u8>,
-}
-
-impl Default for Mailbox {
-    fn default() -> Self {
-        Self {
-            outbox: Outbox::new(Time::default(), wall(Time::default())),
-            server: (Delivery::Accepted, 0),
-            answer: None,
-            mails: Vec::new(),
-            problems: Value::Null,
-            file: Vec::new(),
-        }
-    }
+    pub(super) file: Vec<u8>,
 }
 
 pub(super) fn wall(now: Time) -> Moment {
@@ -36,28 +25,60 @@ pub(super) fn wall(now: Time) -> Moment {
 }
 
 impl Mailbox {
-    pub(super) fn note(&mut self, now: Time, source: Source, event: Event) {
+    /// Creates a mailbox whose outbox has found the mail hook.
+    pub(super) fn new(source: Source) -> Self {
+        let start = Time::default();
+        let mut mailbox = Self {
+            outbox: Outbox::new(source, start, wall(start)),
+            server: (Delivery::Accepted, 0),
+            answer: None,
+            mails: Vec::new(),
+            problems: Value::Null,
+            file: Vec::new(),
+        };
+        mailbox.send(start, &no_troubles);
+        mailbox
+    }
+
+    pub(super) fn note(&mut self, now: Time, event: Event) {
         if Outbox::wants(&event.kind) {
-            self.outbox
-                .note(now, &Record::new(source, 1, wall(now).0, event));
+            let record = Record::new(self.outbox.source(), 1, wall(now).0, event);
+            self.outbox.note(now, &record);
         }
     }
 
-    /// Sends the mail that is due. `problems` are those of the host, if they have changed.
-    pub(super) fn step(&mut self, now: Time, problems: Option<Value>) {
-        if let Some((_, delivery)) = self.answer.take_if(|(at, _)| *at <= now) {
-            self.outbox.on_delivery(now, delivery);
-        }
-        if let Some(mail) = self.outbox.poll(now) {
-            let (delivery, seconds) = self.server;
-            self.answer = Some((
-                Time::from_millis(now.as_millis() + seconds * 1_000),
-                delivery,
-            ));
-            if delivery == Delivery::Accepted {
-                self.mails.push(mail);
+    /// Sends the mail that is due, and returns its subject if the mail server accepts it.
+    pub(super) fn send<'a>(
+        &mut self,
+        now: Time,
+        troubles: &dyn Fn() -> Troubles<'a>,
+    ) -> Option<String> {
+        let (delivery, seconds) = self.server;
+        let mut subject = None;
+        loop {
+            if let Some((_, delivery)) = self.answer.take_if(|(at, _)| *at <= now) {
+                self.outbox.on_delivery(now, delivery);
+            }
+            match self.outbox.poll(now, wall(now), troubles) {
+                None => return subject,
+                Some(Errand::FindHook) if delivery == Delivery::Disabled => {
+                    self.outbox.on_delivery(now, delivery);
+                }
+                Some(Errand::FindHook) => self.outbox.on_delivery(now, Delivery::Accepted),
+                Some(Errand::Send(mail)) => {
+                    let answer_at = Time::from_millis(now.as_millis() + seconds * 1_000);
+                    self.answer = Some((answer_at, delivery));
+                    if delivery == Delivery::Accepted {
+                        assert_eq!(subject.replace(mail.subject.clone()), None);
+                        self.mails.push(mail);
+                    }
+                }
             }
         }
+    }
+
+    /// Writes the health file if necessary. `problems` are those of the host, if they have changed.
+    pub(super) fn save(&mut self, now: Time, problems: Option<Value>) {
         assert!(self.outbox.next_deadline().is_none_or(|at| at > now));
         let is_changed = self.outbox.take_changed() || problems.is_some();
         if let Some(problems) = problems {
@@ -73,15 +94,16 @@ impl Mailbox {
     }
 
     /// Starts from the file, and returns the problems in it.
-    pub(super) fn start<T: DeserializeOwned>(&mut self, now: Time, source: Source) -> T {
+    pub(super) fn start<T: DeserializeOwned>(&mut self, now: Time) -> T {
         let stored = StoredAlarms::<T>::from_text(&self.file).unwrap();
         let is_unplanned = stored.running;
-        (self.outbox, self.answer) = (Outbox::new(now, wall(now)), None);
+        self.outbox = Outbox::new(self.outbox.source(), now, wall(now));
+        self.answer = None;
         let problems = self.outbox.restore(now, stored);
         if is_unplanned {
-            self.note(now, source, EventKind::UnplannedRestart.into());
+            self.note(now, EventKind::UnplannedRestart.into());
         }
-        self.step(now, Some(self.problems.clone()));
+        self.file = to_vec(&self.outbox.stored(now, &self.problems)).unwrap();
         problems
     }
 
@@ -99,6 +121,13 @@ impl Mailbox {
             .map(of_mail)
             .collect::<Vec<_>>()
             .join(" | ")
+    }
+}
+
+pub(super) fn no_troubles() -> Troubles<'static> {
+    Troubles {
+        trackers: Vec::new(),
+        describe: Box::new(|_, _| unreachable!("there is no cluster to describe")),
     }
 }
 

@@ -5,4 +5,5 @@ mod mail;
 mod mailbox;
 mod memory;
 mod situations;
+mod truth;
 mod world;

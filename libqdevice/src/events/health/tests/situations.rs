@@ -65,7 +65,7 @@ fn unstable_link_does_not_hide_a_death() {
 #[test]
 fn unstable_link_that_stays_down_is_announced() {
     let mut world = unstable_world();
-    world.flap(&[N1], 3_600, 15);
+    world.flap(&[N1], 3_700, 15);
     assert_eq!(
         world.subjects()[N1],
         "n1 has no connection to the arbiter at qa | all clear"
@@ -258,6 +258,16 @@ fn wrong_setting_is_announced_with_its_cause() {
 }
 
 #[test]
+fn stalled_ring_is_announced_with_its_fix() {
+    let mut report = node_report(N1);
+    report.ring_stalled = true;
+    let text = text_after_boot(&report);
+    assert!(text.contains("cannot complete a new membership"), "{text}");
+    assert!(text.contains("Fix: repair the network"), "{text}");
+    assert!(!text.contains("has quorum"), "{text}");
+}
+
+#[test]
 fn every_alarm_of_undecided_split_names_network() {
     let (mut health, mut report) = (NodeHealth::default(), node_report(N1));
     let mut texts = Vec::new();
@@ -285,14 +295,17 @@ fn isolated_node_does_not_claim_its_old_quorum() {
             state: Some(NodeState::Member),
         })
         .to_vec();
-    for state in [ConnectionState::Connected, ConnectionState::Connecting] {
+    for (state, advice) in [
+        (ConnectionState::Connected, "Fix: check the state of n2"),
+        (
+            ConnectionState::Connecting,
+            "Fix: check the network connection of n1",
+        ),
+    ] {
         report.link.state = state;
         let text = text_after_boot(&report);
         assert!(!text.contains("has quorum"), "{text}");
-        assert!(
-            text.contains("Fix: check the network connection of n1"),
-            "{text}"
-        );
+        assert!(text.contains(advice), "{text}");
     }
 }
 

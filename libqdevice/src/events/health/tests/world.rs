@@ -3,12 +3,13 @@
 //! As in the daemons, health is only updated after a change and at its own deadlines. Stored problems pass through their text.
 
 use super::mailbox::{Mailbox, wall};
-use crate::base::{Algorithm, NodeId, NodeName, Protection, TieBreaker, Time, Vote};
+use super::truth::is_true;
+use crate::base::{Algorithm, ClusterName, NodeId, NodeName, Protection, TieBreaker, Time, Vote};
 use crate::client::{LinkFault, Notice, Reason};
-use crate::events::{ClusterHealth, Event, EventKind, NodeHealth, Source};
+use crate::events::{ClusterHealth, Event, EventKind, NodeHealth, Source, Troubles};
 use crate::report::{ApartNode, ClusterReport, ConnectionState, Counts, DeviceReport, Moment};
 use serde_json::{Value, from_value, json};
-use std::mem::take;
+use std::mem::{replace, take};
 use std::sync::LazyLock;
 
 pub(super) const N1: usize = 0;
@@ -20,7 +21,6 @@ pub(super) const RING: usize = 2;
 
 const IDS: [NodeId; 2] = [NodeId(1), NodeId(2)];
 
-#[derive(Default)]
 pub(super) struct World {
     second: u64,
     pub(super) is_off: [bool; 3],
@@ -37,6 +37,8 @@ pub(super) struct World {
     pub(super) server: ClusterHealth,
     /// Last report of each connected node.
     sessions: [Option<Sight>; 2],
+    /// The same a second earlier, because the arbiter collects reports for that long before it judges them.
+    earlier_sessions: [Option<Sight>; 2],
     pub(super) mailboxes: [Mailbox; 3],
     pub(super) events: [Vec<Event>; 3],
 }
@@ -48,14 +50,14 @@ struct Node {
 }
 
 /// The state of the cluster as one node sees it.
-#[derive(Clone, Copy, PartialEq, Eq)]
-struct Sight {
-    links: [bool; 3],
-    has_vote: bool,
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Sight {
+    pub(super) links: [bool; 3],
+    pub(super) has_vote: bool,
 }
 
 impl Sight {
-    fn is_quorate(self) -> bool {
+    pub(super) fn is_quorate(self) -> bool {
         self.has_vote || self.links[RING]
     }
 
@@ -71,8 +73,19 @@ impl Sight {
 impl World {
     pub(super) fn healthy() -> Self {
         let mut world = Self {
+            second: 0,
+            is_off: [false; 3],
+            is_cut: [false; 3],
             ring_timeout: 7,
-            ..Self::default()
+            links: [(false, 0); 3],
+            leases: [0; 2],
+            winner: N1,
+            nodes: Default::default(),
+            server: ClusterHealth::default(),
+            sessions: [None; 2],
+            earlier_sessions: [None; 2],
+            mailboxes: [Source::Qdevice, Source::Qdevice, Source::Qnetd].map(Mailbox::new),
+            events: Default::default(),
         };
         world.run(60);
         world
@@ -140,7 +153,7 @@ impl World {
         if host == ARBITER {
             self.disconnect(N1, "closed");
             self.disconnect(N2, "closed");
-            let known = self.mailboxes[host].start(now, Source::Qnetd);
+            let known = self.mailboxes[host].start(now);
             self.server = ClusterHealth::restored(self.now(), self.wall(), known);
             return;
         }
@@ -149,7 +162,7 @@ impl World {
             self.nodes[1 - host].health.on_daemon_ended(now, IDS[host]);
         }
         self.nodes[host] = Node::default();
-        let stored = self.mailboxes[host].start(now, Source::Qdevice);
+        let stored = self.mailboxes[host].start(now);
         self.nodes[host].health.restore(stored);
     }
 
@@ -304,33 +317,44 @@ impl World {
         node.health.on_group(now, &group);
         let event = node.health.update(now, report);
         assert!(node.health.next_deadline().is_none_or(|at| at > now));
-        self.publish(index, Source::Qdevice, event);
+        self.publish(index, event.map(of_cluster));
     }
 
-    fn publish(&mut self, host: usize, source: Source, event: Option<Event>) {
+    fn publish(&mut self, host: usize, event: Option<Event>) {
         if let Some(event) = event.filter(|event| event.kind.runs_hooks()) {
             let now = self.now();
-            self.mailboxes[host].note(now, source, event.clone());
+            self.mailboxes[host].note(now, event.clone());
             self.events[host].push(event);
         }
     }
 
     fn step_mail(&mut self) {
         let now = self.now();
-        for host in [N1, N2, ARBITER] {
-            let problems = match host {
-                _ if self.is_off[host] => continue,
-                ARBITER => self
-                    .server
-                    .take_unsaved(now, wall(now))
-                    .map(|known| json!(known)),
-                node => self.nodes[node]
-                    .health
-                    .take_unsaved()
-                    .map(|problems| json!(problems)),
-            };
-            self.mailboxes[host].step(now, problems);
+        for node in [N1, N2].into_iter().filter(|node| !self.is_off[*node]) {
+            let Node { health, last } = &mut self.nodes[node];
+            let (sight, report) = last.as_ref().unwrap();
+            let mailbox = &mut self.mailboxes[node];
+            if let Some(subject) = mailbox.send(now, &|| troubles(now, health, report)) {
+                let sights = [N1, N2].map(|one| (one == node).then_some(*sight));
+                assert!(
+                    is_true(&subject, node, sights),
+                    "{now:?}, {sight:?}: {subject}"
+                );
+            }
+            mailbox.save(now, health.take_changed().then(|| json!(health.stored())));
         }
+        if self.is_off[ARBITER] {
+            return;
+        }
+        let (sessions, mailbox) = (self.sessions, &mut self.mailboxes[ARBITER]);
+        let views = [sessions, replace(&mut self.earlier_sessions, sessions)];
+        let troubles = || self.server.troubles(now, move |_| cluster_report(sessions));
+        if let Some(subject) = mailbox.send(now, &troubles) {
+            let is_true = |view: &_| is_true(&subject, ARBITER, *view);
+            assert!(views.iter().any(is_true), "{now:?}, {views:?}: {subject}");
+        }
+        let known = self.server.take_unsaved(now, wall(now));
+        mailbox.save(now, known.map(|known| json!(known)));
     }
 
     fn step_server(&mut self) {
@@ -351,7 +375,29 @@ impl World {
             .server
             .check_next(now, |_| cluster_report(self.sessions));
         assert!(self.server.next_deadline().is_none_or(|at| at > now));
-        self.publish(ARBITER, Source::Qnetd, event);
+        self.publish(ARBITER, event);
+    }
+}
+
+static CLUSTER: LazyLock<ClusterName> = LazyLock::new(|| "K".into());
+
+pub(super) fn of_cluster(event: Event) -> Event {
+    let cluster = Some(CLUSTER.clone());
+    Event { cluster, ..event }
+}
+
+pub(super) fn troubles<'a>(
+    now: Time,
+    health: &'a NodeHealth,
+    report: &'a DeviceReport,
+) -> Troubles<'a> {
+    Troubles {
+        trackers: health
+            .troubled()
+            .map(|it| (&*CLUSTER, it))
+            .into_iter()
+            .collect(),
+        describe: Box::new(move |_, tracker| of_cluster(health.describe(now, tracker, report))),
     }
 }
 

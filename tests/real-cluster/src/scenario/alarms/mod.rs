@@ -9,6 +9,7 @@ use super::administrator::enrol_two_nodes;
 use super::{Outcome, Scenario, Stage, only_ours};
 use crate::conf::{Conf, Device, Tls};
 use anyhow::{Result, ensure};
+use serde_json::json;
 use site::{ARBITER, HOSTS, N1, N2, Site, pause};
 use std::path::Path;
 use std::time::Duration;
@@ -42,7 +43,7 @@ pub(super) fn scenarios() -> Vec<Scenario> {
         ),
         scenario(
             "alarms-reboots",
-            "node 1 and then the arbiter are rebooted four times each",
+            "node 1 and then the arbiter are rebooted four times each, and the arbiter then dies",
             operation::reboots,
         )
         .by_name_only(),
@@ -61,7 +62,7 @@ pub(super) fn scenarios() -> Vec<Scenario> {
         .by_name_only(),
         scenario(
             "alarms-drill",
-            "a patching round and the drill are told apart, and are not unstable",
+            "a patching round sends no mail, and the drill is not unstable",
             patching_and_drill,
         )
         .by_name_only(),
@@ -245,20 +246,14 @@ fn routine(site: &mut Site<'_>) -> Result<()> {
 }
 
 fn patching_and_drill(site: &mut Site<'_>) -> Result<()> {
-    let planned: &[&str] = &["shut down cleanly"];
-    for (place, alarms) in [
-        (N1, [NONE, planned, planned]),
-        (N2, [planned, NONE, planned]),
-        (ARBITER, [NO_ARBITER, NO_ARBITER, NONE]),
-        (ARBITER, [NO_ARBITER, NO_ARBITER, NONE]),
-    ] {
+    for (place, observer) in [(N1, N2), (N2, N1), (ARBITER, N1), (ARBITER, N2)] {
         site.shut_down(place)?;
-        site.expect_mails(50, alarms)?;
+        site.expect_event(observer, &json!({"new": "degraded"}))?;
         site.start(place)?;
         site.wait_until_safe()?;
-        // The second all-clear for the same problem takes two minutes.
-        site.expect_mails(150, alarms.map(|mails| &CLEAR[..mails.len()]))?;
+        site.expect_event(observer, &json!({"new": "ok"}))?;
     }
+    site.expect_mails(1, [NONE; 3])?;
     site.cut_power(N1)?;
     site.expect_mails(50, [NONE, DEATH, DEATH])?;
     site.start(N1)?;

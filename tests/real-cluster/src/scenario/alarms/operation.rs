@@ -51,7 +51,7 @@ fn expect_failed_hooks(site: &Site<'_>) -> Result<()> {
 pub(super) fn shutdown(site: &mut Site<'_>) -> Result<()> {
     let stopped = json!({"problems": ["node-stopped"], "planned": true});
     site.shut_down(N1)?;
-    site.expect_record(ARBITER, &stopped)?;
+    site.expect_event(ARBITER, &stopped)?;
     site.expect_output(
         N2,
         &["metrics"],
@@ -76,15 +76,17 @@ pub(super) fn shutdown(site: &mut Site<'_>) -> Result<()> {
     pause(45)?;
     site.expect_output(N2, &["-s", "--json"], "\"connects\":2")?;
     for place in [N2, ARBITER] {
-        site.expect_record(place, &stopped)?;
+        site.expect_event(place, &stopped)?;
     }
     site.shut_down(N2)?;
-    site.expect_record(
+    site.expect_event(
         ARBITER,
         &json!({"new": "gone", "reason": "cluster-stopped", "planned": true}),
     )?;
-    let records = site.records(ARBITER)?;
-    ensure!(records.len() == 2, "{records:#?}");
+    let events = site.events(ARBITER)?;
+    ensure!(events.len() == 2, "{events:#?}");
+    pause(10)?;
+    site.expect_mails(1, [&[]; 3])?;
     site.expect_output(
         ARBITER,
         &["metrics"],
@@ -101,7 +103,11 @@ pub(super) fn reboots(site: &mut Site<'_>) -> Result<()> {
         site.wait_until_safe()?;
         pause(12)?;
     }
-    site.expect_restarts([0; 3])
+    site.expect_mails(1, [&[]; 3])?;
+    site.expect_restarts([0; 3])?;
+    site.cut_power(ARBITER)?;
+    let lost: &[&str] = &["has no connection to the arbiter"];
+    site.expect_mails(30, [lost, lost, &[]])
 }
 
 pub(super) fn revocation(site: &mut Site<'_>) -> Result<()> {

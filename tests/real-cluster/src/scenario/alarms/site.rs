@@ -23,13 +23,17 @@ const MAIL_TIMEOUT: Duration = Duration::from_secs(60);
 /// `sendmail` fails temporarily while this file exists.
 pub(super) const MAIL_OUTAGE: &str = "/usr/local/sbin/sendmail.down";
 const MAILBOX: &str = "/var/log/corosync/mailbox";
+/// A second hook writes the JSON of each `health-changed` event to this file.
+const EVENTS: &str = "/var/log/corosync/events";
 const INSTALL: &str = r#"hostname "$1"
     mount -t tmpfs -o mode=755 none /usr/local/sbin
     printf '#!/bin/sh\ntest -e $0.down && exit 75\n{ cat; echo; } >>%s\n' "$2" >/usr/local/sbin/sendmail
     chmod 755 /usr/local/sbin/sendmail
     install -m 666 /dev/null "$2"
-    install -D -t /etc/corosync/qnetd/hooks.d /etc/corosync/mail
-    install -D -t /etc/corosync/qdevice-hooks.d /etc/corosync/mail"#;
+    install -m 666 /dev/null "$3"
+    printf '#!/bin/sh\ntest $1 != health-changed || printenv COROSYNC_EVENT_JSON >>%s\n' "$3" >/etc/corosync/events
+    install -D -t /etc/corosync/qnetd/hooks.d /etc/corosync/mail /etc/corosync/events
+    install -D -t /etc/corosync/qdevice-hooks.d /etc/corosync/mail /etc/corosync/events"#;
 
 pub(super) struct Site<'a> {
     pub(super) cluster: &'a mut Cluster,
@@ -49,7 +53,7 @@ impl<'a> Site<'a> {
             let host = site.host(place)?;
             host.write("/etc/corosync/mail", HOOK)?;
             host.write("/etc/corosync/plugin", PLUGIN)?;
-            host.succeed("sh", &["-ec", INSTALL, "sh", name, MAILBOX])?;
+            host.succeed("sh", &["-ec", INSTALL, "sh", name, MAILBOX, EVENTS])?;
         }
         site.cluster.boot()?;
         site.cluster.watch_rarely()?;
@@ -140,6 +144,15 @@ impl<'a> Site<'a> {
 
     /// Waits until the JSON in the last mail of a host has these fields.
     pub(super) fn expect_record(&self, place: Place, fields: &Value) -> Result<()> {
+        self.expect_last(place, MAILBOX, fields)
+    }
+
+    /// Waits until the last event about the health of a host has these fields, whether or not it is mailed.
+    pub(super) fn expect_event(&self, place: Place, fields: &Value) -> Result<()> {
+        self.expect_last(place, EVENTS, fields)
+    }
+
+    fn expect_last(&self, place: Place, file: &str, fields: &Value) -> Result<()> {
         let matches = |record: &Value| {
             fields
                 .as_object()
@@ -148,11 +161,11 @@ impl<'a> Site<'a> {
                 .all(|(name, value)| record[name] == *value)
         };
         interrupt::until(
-            &format!("a mail from {place:?} with {fields}"),
+            &format!("{fields} in {file} on {place:?}"),
             MAIL_TIMEOUT,
-            || Ok(self.records(place)?.pop().filter(matches).map(drop)),
+            || Ok(self.records(place, file)?.pop().filter(matches).map(drop)),
         )
-        .with_context(|| format!("the mails have {:#?}", self.records(place)))
+        .with_context(|| format!("that file has {:#?}", self.records(place, file)))
     }
 
     /// Waits until n1, n2 and the arbiter have mailed these numbers of unplanned restarts.
@@ -163,7 +176,7 @@ impl<'a> Site<'a> {
                 MAIL_TIMEOUT,
                 || {
                     let mailed = self
-                        .records(place)?
+                        .records(place, MAILBOX)?
                         .iter()
                         .filter(|record| record["event"] == "unplanned-restart")
                         .count();
@@ -174,9 +187,14 @@ impl<'a> Site<'a> {
         Ok(())
     }
 
-    pub(super) fn records(&self, place: Place) -> Result<Vec<Value>> {
-        let mailbox = self.host(place)?.read(MAILBOX)?;
-        Ok(mailbox
+    pub(super) fn events(&self, place: Place) -> Result<Vec<Value>> {
+        self.records(place, EVENTS)
+    }
+
+    fn records(&self, place: Place, file: &str) -> Result<Vec<Value>> {
+        Ok(self
+            .host(place)?
+            .read(file)?
             .lines()
             .filter_map(|line| serde_json::from_str(line).ok())
             .collect())

@@ -1,0 +1,98 @@
+//! The table of everything that an arbiter can find wrong with the nodes of a cluster. Its alarms and its doctor are derived from it.
+
+use crate::base::NodeId;
+use crate::report::health::{Condition, HealthLevel, HealthState};
+use crate::report::phrases::{nodes, sentence, verb};
+use crate::report::server::{ClusterReport, NodeReport};
+
+/// The nodes of a cluster that have a problem, as far as the arbiter can see.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct ClusterDiagnosis {
+    /// Nodes that are neither connected nor seen by a connected node, so they are down or cut off.
+    pub missing: Vec<NodeId>,
+    /// Nodes that are members, but are not connected.
+    pub apart: Vec<NodeId>,
+    /// Connected nodes that lack the vote of this arbiter.
+    pub without_vote: Vec<NodeId>,
+    /// Connected nodes that are not quorate.
+    pub inquorate: Vec<NodeId>,
+    /// Whether that is true of all connected nodes.
+    pub lacks_quorum: bool,
+    /// Connected nodes that do not see all the other connected nodes.
+    pub split_off: Vec<NodeId>,
+}
+
+impl ClusterDiagnosis {
+    pub fn of(report: &ClusterReport) -> Self {
+        let is_member = |id: &NodeId| report.nodes.iter().any(|one| one.membership.contains(id));
+        let those = |matches: &dyn Fn(&NodeReport) -> bool| -> Vec<NodeId> {
+            let matching = report.nodes.iter().filter(|node| matches(node));
+            matching.map(|node| node.id).collect()
+        };
+        let (apart, missing) = report.missing().into_iter().partition(is_member);
+        let inquorate = those(&|node| node.quorate == Some(false));
+        let sees_all = |node: &NodeReport| {
+            report
+                .nodes
+                .iter()
+                .all(|one| node.membership.contains(&one.id))
+        };
+        Self {
+            split_off: those(&|node| !node.membership.is_empty() && !sees_all(node)),
+            missing,
+            apart,
+            without_vote: those(&|node| !report.has_vote(node)),
+            lacks_quorum: inquorate.len() == report.nodes.len(),
+            inquorate,
+        }
+    }
+
+    /// Whether rejected clients can explain why nodes are not connected. They cannot if the other nodes have lost them too.
+    pub fn may_be_rejected(&self) -> bool {
+        !self.apart.is_empty()
+    }
+}
+
+/// Returns the level of a cluster as far as its server knows it. `report` is `None` if no node is connected.
+pub fn cluster_condition(report: Option<&ClusterReport>) -> Condition {
+    let Some(report) = report else {
+        return Condition {
+            level: HealthLevel::Gone,
+            cause: HealthState::NodeMissing,
+            text: "No node is connected to this arbiter".to_owned(),
+        };
+    };
+    let found = ClusterDiagnosis::of(report);
+    let causes = [
+        (
+            HealthState::NodeMissing,
+            report.missing(),
+            "not connected to this arbiter",
+        ),
+        (
+            HealthState::NotChosen,
+            found.without_vote,
+            "without the vote of this arbiter",
+        ),
+        (
+            HealthState::NoQuorum,
+            found.inquorate,
+            "without quorum despite the vote",
+        ),
+    ];
+    let Some((cause, ids, what)) = causes.into_iter().find(|(_, ids, _)| !ids.is_empty()) else {
+        return Condition {
+            level: HealthLevel::Ok,
+            cause: HealthState::Healthy,
+            text: "All nodes have the vote of this arbiter".to_owned(),
+        };
+    };
+    let level = if found.lacks_quorum {
+        HealthLevel::Inquorate
+    } else {
+        HealthLevel::Degraded
+    };
+    let who = sentence(&nodes(&report.names(), &ids));
+    let text = format!("{who} {} {what}", verb(&ids, "is", "are"));
+    Condition { level, cause, text }
+}
