@@ -23,7 +23,7 @@ impl Hub {
             let now = clock::now();
             let known = self.event_publisher.restore(stored);
             self.health = ClusterHealth::restored(now, clock::wall_moment(now), known);
-            self.health.mark_unsaved();
+            self.is_health_unsaved = true;
         }
         if self.event_publisher.is_unplanned_restart() {
             let event = Event::from(EventKind::UnplannedRestart);
@@ -34,11 +34,16 @@ impl Hub {
         self
     }
 
-    /// Returns the contents of the health file, if they have changed.
-    fn take_unsaved(&mut self) -> Option<StoredAlarms<KnownClusters>> {
+    fn stored_alarms(&self) -> StoredAlarms<KnownClusters> {
         let now = clock::now();
-        let known = self.health.take_unsaved(now, clock::wall_moment(now))?;
-        Some(self.event_publisher.outbox().stored(now, known))
+        let known = self.health.known(now, clock::wall_moment(now));
+        self.event_publisher.outbox().stored(now, known)
+    }
+
+    /// Returns when to write the health file, so that a burst of changes costs one write.
+    fn save_due_at(&self) -> Option<Time> {
+        let next = self.health_saved_at.map(|at| at.after(SAVE_INTERVAL));
+        self.is_health_unsaved.then(|| next.unwrap_or_default())
     }
 
     /// Starts the final write of the health file, which records that the server stopped cleanly.
@@ -48,11 +53,8 @@ impl Hub {
     pub(crate) fn take_health_file(&mut self) -> Option<HealthFile<StoredAlarms<KnownClusters>>> {
         disk_work::begin_stop();
         let file = self.health_file.take()?;
-        if self.health.has_been_saved() {
-            self.health.mark_unsaved();
-        }
-        if let Some(stored) = self.take_unsaved() {
-            file.save(stored.stopped());
+        if self.health_saved_at.is_some() || self.is_health_unsaved || self.health.take_changed() {
+            file.save(self.stored_alarms().stopped());
         }
         Some(file)
     }
@@ -61,7 +63,7 @@ impl Hub {
     pub(super) fn next_health_check(&self) -> Option<Time> {
         let deadlines = [
             self.health.next_deadline(),
-            self.health.save_due_at(),
+            self.save_due_at(),
             self.event_publisher.outbox().next_deadline(),
         ];
         let earliest = deadlines.into_iter().flatten().min()?;
@@ -78,12 +80,12 @@ impl Hub {
         hooks.send_mail(publisher.outbox_mut(), || {
             self.health.troubles(now, report_of)
         });
-        if publisher.outbox_mut().take_changed() {
-            self.health.mark_unsaved();
-        }
-        if self.health.save_due_at().is_some_and(|at| at <= now) {
-            if let (Some(stored), Some(file)) = (self.take_unsaved(), &self.health_file) {
-                file.save(stored);
+        self.is_health_unsaved |= publisher.outbox_mut().take_changed();
+        self.is_health_unsaved |= self.health.take_changed();
+        if self.save_due_at().is_some_and(|at| at <= now) {
+            (self.is_health_unsaved, self.health_saved_at) = (false, Some(now));
+            if let Some(file) = &self.health_file {
+                file.save(self.stored_alarms());
             }
         }
         self.health_checked_at = clock::now();
@@ -105,12 +107,15 @@ impl Hub {
                 ));
             }
         }
+        self.is_health_unsaved = true;
         Reply::done()
     }
 }
 
 /// Maximum number of clusters whose health is checked in one batch. The hub cannot answer clients while a batch is running.
 const HEALTH_CHECKS: usize = 16;
+
+const SAVE_INTERVAL: Millis = Millis(2_000);
 
 /// Shortest pause between two batches. The timer has priority in the main loop, so without this pause, a deadline that stays in the
 /// past would keep the server from answering its clients.

@@ -58,6 +58,9 @@ pub(crate) struct Hub {
     event_publisher: EventPublisher,
     health: ClusterHealth,
     health_checked_at: Time,
+    /// `None` until the health file is first written.
+    health_saved_at: Option<Time>,
+    is_health_unsaved: bool,
     health_file: Option<HealthFile<StoredAlarms<KnownClusters>>>,
     failures: Failures,
     /// Buffer for the actions of the current event. It is empty between events, and is kept to reuse its allocation.
@@ -145,6 +148,8 @@ impl Hub {
             event_publisher,
             health: ClusterHealth::default(),
             health_checked_at: Time::default(),
+            health_saved_at: None,
+            is_health_unsaved: false,
             health_file: None,
             failures: Failures::default(),
             actions: Vec::new(),

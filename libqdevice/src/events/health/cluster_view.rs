@@ -1,14 +1,17 @@
 //! The problems that the server observes in a cluster, and their wording.
 
-use super::entry::Course;
-use super::grammar::{Predicate, has, is, keeps, node_list, opening, plain};
-use super::message::{NO_REBOOT, Phrases, Wording, after_shutdown};
+use super::entry::Course::{self, Ended, Lasting, Unstable};
+use super::grammar::{node_list, opening};
+use super::message::{NO_REBOOT, Wording, after_shutdown};
 use super::peers::SHUTDOWN;
 use super::tracker::Tracker;
 use super::urgency::{Departure, Urgency};
 use crate::base::{ClusterName, NodeId, NodeName, NodeNames, Time};
+use crate::report::Problem::{
+    self, ClientRejected, ClusterLost, ClusterStopped, NoVote, NodeApart, NodeMissing, NodeStopped,
+};
 use crate::report::{
-    ClusterDiagnosis, ClusterReport, Condition, HealthLevel, NodeReport, Problem, REJECTION_FIX,
+    ClusterDiagnosis, ClusterReport, Condition, HealthLevel, NodeReport, REJECTION_FIX,
     cluster_condition, lost_cluster_fix, stopped_cluster_fix,
 };
 
@@ -54,16 +57,16 @@ impl ClusterView<'_> {
         };
         // Anyone can cause a rejection, so it matters only while it can explain why a node is not connected.
         if self.rejection.is_some() && (self.report.is_none() || self.found.may_be_rejected()) {
-            problems.push((Problem::ClientRejected, Urgency::Routine));
+            problems.push((ClientRejected, Urgency::Routine));
         }
         problems
     }
 
     fn without_nodes(&self, tracker: &Tracker) -> Vec<(Problem, Urgency)> {
-        let lost = if self.is_shut_down && !tracker.is_ongoing(&Problem::ClusterLost) {
-            (Problem::ClusterStopped, Urgency::Orderly)
+        let lost = if self.is_shut_down && !tracker.is_ongoing(&ClusterLost) {
+            (ClusterStopped, Urgency::Orderly)
         } else {
-            (Problem::ClusterLost, urgency(self.departed.last()))
+            (ClusterLost, urgency(self.departed.last()))
         };
         // Without a connected node, the server cannot see the end of any other problem.
         let hidden = tracker.ongoing().filter(|problem| is_hidden(problem));
@@ -85,9 +88,9 @@ impl ClusterView<'_> {
         } else {
             for node in self.nodes().map(|node| node.id) {
                 if found.inquorate.contains(&node) {
-                    problems.push((Problem::NoVote(node), if_new(Urgency::Harmful)));
+                    problems.push((NoVote(node), if_new(Urgency::Harmful)));
                 } else if found.without_vote.contains(&node) {
-                    problems.push((Problem::NoVote(node), Urgency::Aftermath));
+                    problems.push((NoVote(node), Urgency::Aftermath));
                 }
             }
         }
@@ -97,18 +100,18 @@ impl ClusterView<'_> {
             } else {
                 urgency(self.departed(node))
             };
-            problems.push((Problem::NodeApart(node), urgency));
+            problems.push((NodeApart(node), urgency));
         }
         for &node in &found.missing {
             let has_shut_down = match self.departed(node) {
                 Some(one) => one.has_shut_down(now),
                 // The server has restarted since.
-                None => tracker.is_open(&Problem::NodeStopped(node)),
+                None => tracker.is_open(&NodeStopped(node)),
             };
             problems.push(if has_shut_down {
-                (Problem::NodeStopped(node), Urgency::Orderly)
+                (NodeStopped(node), Urgency::Orderly)
             } else {
-                (Problem::NodeMissing(node), urgency(self.departed(node)))
+                (NodeMissing(node), urgency(self.departed(node)))
             });
         }
         problems
@@ -154,21 +157,11 @@ impl ClusterView<'_> {
         }
         parts.join("; ")
     }
-
-    fn without_vote(&self, node: NodeId) -> Predicate {
-        if self.found.split_off.contains(&node) {
-            is("cut off by a network split").with_detail("both sides still reach this arbiter")
-        } else if self.found.inquorate.contains(&node) {
-            has("no quorum")
-        } else {
-            has("no vote from this arbiter")
-        }
-    }
 }
 
 /// Whether the server needs a connected node to observe this problem.
 pub(super) fn is_hidden(problem: &Problem) -> bool {
-    Problem::ClusterLost.covers(problem) && problem.level() != HealthLevel::Gone
+    ClusterLost.covers(problem) && problem.level() != HealthLevel::Gone
 }
 
 /// The server drops a silent node only after its lease has ended.
@@ -181,7 +174,7 @@ fn urgency(departed: Option<&Departed>) -> Urgency {
 
 impl Wording for ClusterView<'_> {
     fn subject(&self, problem: &Problem) -> String {
-        let is_stopped = *problem == Problem::ClusterStopped && self.report.is_none();
+        let is_stopped = *problem == ClusterStopped && self.report.is_none();
         match problem.node() {
             Some(node) => self.names().phrase(node),
             None if is_stopped => "the last node".to_owned(),
@@ -189,88 +182,66 @@ impl Wording for ClusterView<'_> {
         }
     }
 
-    fn phrases(&self, problem: &Problem) -> Phrases {
-        match problem {
-            Problem::ClientRejected => Phrases {
-                lasting: is("rejecting connections from the cluster")
-                    .with_detail(self.rejection.unwrap_or("the log has the reason")),
-                unstable: keeps("rejecting connections from the cluster"),
-                ended: is("no longer rejecting connections"),
-            },
-            Problem::ClusterLost | Problem::ClusterStopped => Phrases {
-                lasting: if problem.is_planned() {
-                    plain("shut", "down its quorum device cleanly")
-                } else {
-                    has("lost all nodes, so the cluster may be down")
-                }
-                .with_detail(&self.last_contact()),
-                unstable: keeps("losing all nodes"),
-                ended: is("in contact with the cluster again"),
-            },
-            Problem::NoQuorum | Problem::Fault(_) | Problem::ArbiterLost(_) => Phrases {
-                lasting: plain("sees", "no node with quorum"),
-                unstable: keeps("seeing the connected nodes lose quorum"),
-                ended: plain("sees", "a node with quorum again"),
-            },
-            Problem::NodeMissing(node) | Problem::NodeStopped(node) => Phrases {
-                lasting: if problem.is_planned() {
-                    plain("shut", "down cleanly")
-                } else if self.departure(*node) == Departure::Silent {
-                    plain("stopped", "responding").with_detail(NO_SHUTDOWN)
-                } else {
-                    is("down or cut off")
-                },
-                unstable: keeps("dropping out of the cluster"),
-                ended: is("connected to this arbiter again"),
-            },
-            Problem::NodeApart(node) => Phrases {
-                lasting: if self.departure(*node) == Departure::Clean {
-                    is("in the cluster, but stopped corosync-qdevice")
-                } else {
-                    is("in the cluster, but not connected to this arbiter")
-                },
-                unstable: keeps("losing the connection to this arbiter"),
-                ended: is("connected to this arbiter again"),
-            },
-            Problem::NoVote(node) => Phrases {
-                lasting: self.without_vote(*node),
-                unstable: keeps("losing the vote or quorum"),
-                ended: if self.found.lacks_quorum {
-                    is("still without quorum")
-                } else {
-                    has("the vote and quorum again")
-                },
-            },
-        }
-    }
-
-    fn is_configured(&self, node: NodeId) -> bool {
-        self.nodes().any(|one| one.id == node)
+    fn predicate(&self, problem: &Problem, course: Course) -> String {
+        let is_removed = |node| self.nodes().all(|one| one.id != node);
+        let text = match (problem, course) {
+            (_, Ended) if problem.node().is_some_and(is_removed) => "is no longer configured",
+            (ClientRejected, Lasting) => &format!(
+                "is rejecting connections from the cluster ({})",
+                self.rejection.unwrap_or("the log has the reason")
+            ),
+            (ClientRejected, Unstable) => "keeps rejecting connections from the cluster",
+            (ClientRejected, Ended) => "is no longer rejecting connections",
+            (ClusterLost, Lasting) => &format!("{LOST} ({})", self.last_contact()),
+            (ClusterStopped, Lasting) => &format!("{STOPPED} ({})", self.last_contact()),
+            (ClusterLost | ClusterStopped, Unstable) => "keeps losing all nodes",
+            (ClusterLost | ClusterStopped, Ended) => "is in contact with the cluster again",
+            (NodeStopped(_), Lasting) => "shut down cleanly",
+            (NodeMissing(node), Lasting) if self.departure(*node) == Departure::Silent => {
+                "stopped responding (no shutdown was announced, and the rest of the cluster has lost contact too)"
+            }
+            (NodeMissing(_), Lasting) => "is down or cut off",
+            (NodeMissing(_) | NodeStopped(_), Unstable) => "keeps dropping out of the cluster",
+            (NodeApart(node), Lasting) if self.departure(*node) == Departure::Clean => {
+                "is in the cluster, but stopped corosync-qdevice"
+            }
+            (NodeApart(_), Lasting) => "is in the cluster, but not connected to this arbiter",
+            (NodeApart(_), Unstable) => "keeps losing the connection to this arbiter",
+            (NodeMissing(_) | NodeStopped(_) | NodeApart(_), Ended) => {
+                "is connected to this arbiter again"
+            }
+            (NoVote(node), Lasting) if self.found.split_off.contains(node) => {
+                "is cut off by a network split (both sides still reach this arbiter)"
+            }
+            (NoVote(node), Lasting) if self.found.inquorate.contains(node) => "has no quorum",
+            (NoVote(_), Lasting) => "has no vote from this arbiter",
+            (NoVote(_), Unstable) => "keeps losing the vote or quorum",
+            (NoVote(_), Ended) if self.found.lacks_quorum => "is still without quorum",
+            (NoVote(_), Ended) => "has the vote and quorum again",
+            // The only other problem that the server can observe is the loss of quorum.
+            (_, Lasting) => "sees no node with quorum",
+            (_, Unstable) => "keeps seeing the connected nodes lose quorum",
+            (_, Ended) => "sees a node with quorum again",
+        };
+        text.to_owned()
     }
 
     fn advice(&self, problem: &Problem, course: Course, who: &str) -> String {
-        let doctor = |who: &str| format!("run corosync-qdevice-tool doctor on {who}");
+        let doctor = "run corosync-qdevice-tool doctor on";
         match (problem, course) {
-            (Problem::ClientRejected, _) => REJECTION_FIX.to_owned(),
-            (Problem::ClusterStopped, _) => stopped_cluster_fix(self.name),
-            (Problem::ClusterLost, Course::Lasting) => lost_cluster_fix(self.name),
-            (Problem::ClusterLost, Course::Unstable) => {
-                format!("check the network between this arbiter and the nodes. {NO_REBOOT}")
-            }
-            (Problem::NoQuorum, _) => doctor("a node"),
-            (Problem::NodeMissing(_), _) => format!("check the power and the network connection of {who}, and the fencing log"),
-            (Problem::NodeStopped(_), _) => after_shutdown(who),
-            (Problem::NodeApart(_), Course::Lasting) => format!(
-                "{} to check the daemon and its connection. {NO_REBOOT}",
-                doctor(who)
-            ),
-            (Problem::NodeApart(_), Course::Unstable) => format!(
-                "check the network between {who} and this arbiter. {NO_REBOOT}"
-            ),
-            (Problem::NoVote(node), _) if self.found.split_off.contains(node) => {
+            (ClientRejected, _) => REJECTION_FIX.to_owned(),
+            (ClusterStopped, _) => stopped_cluster_fix(self.name),
+            (ClusterLost, Lasting) => lost_cluster_fix(self.name),
+            (ClusterLost, _) => format!("check the network between this arbiter and the nodes. {NO_REBOOT}"),
+            (NodeMissing(_), _) => format!("check the power and the network connection of {who}, and the fencing log"),
+            (NodeStopped(_), _) => after_shutdown(who),
+            (NodeApart(_), Lasting) => format!("{doctor} {who} to check the daemon and its connection. {NO_REBOOT}"),
+            (NodeApart(_), _) => format!("check the network between {who} and this arbiter. {NO_REBOOT}"),
+            (NoVote(node), _) if self.found.split_off.contains(node) => {
                 "repair the network between the nodes (corosync-cfgtool -s on a node shows the links)".to_owned()
             }
-            (Problem::NoVote(_) | Problem::Fault(_) | Problem::ArbiterLost(_), _) => doctor(who),
+            (NoVote(_), _) => format!("{doctor} {who}"),
+            (_, _) => format!("{doctor} a node"),
         }
     }
 
@@ -309,5 +280,5 @@ impl Wording for ClusterView<'_> {
     }
 }
 
-const NO_SHUTDOWN: &str =
-    "no shutdown was announced, and the rest of the cluster has lost contact too";
+const LOST: &str = "has lost all nodes, so the cluster may be down";
+const STOPPED: &str = "shut down its quorum device cleanly";

@@ -21,9 +21,7 @@ pub struct ClusterHealth {
     /// Known clusters without a connected node.
     lost: BTreeMap<ClusterName, Loss>,
     unstable: BTreeMap<ClusterName, Finding>,
-    is_unsaved: bool,
-    /// Earliest time for the next copy of all known clusters.
-    next_save_at: Time,
+    is_changed: bool,
     started_at: Time,
 }
 
@@ -105,27 +103,13 @@ impl ClusterHealth {
         watched.schedule(name, now.after(delay), &mut self.checks);
     }
 
-    /// Whether [`take_unsaved`](Self::take_unsaved) has ever returned the clusters.
-    pub fn has_been_saved(&self) -> bool {
-        self.next_save_at != Time::default()
+    /// Whether the [known clusters](Self::known) have changed since the last call.
+    pub fn take_changed(&mut self) -> bool {
+        take(&mut self.is_changed)
     }
 
-    /// Requests a write, because something else in the same file has changed.
-    pub const fn mark_unsaved(&mut self) {
-        self.is_unsaved = true;
-    }
-
-    /// Returns when to call [`take_unsaved`](Self::take_unsaved), so that a burst of changes costs one write.
-    pub fn save_due_at(&self) -> Option<Time> {
-        self.is_unsaved.then_some(self.next_save_at)
-    }
-
-    /// Returns the known clusters, if they have changed since the last call. `wall` is the calendar time of `now`.
-    pub fn take_unsaved(&mut self, now: Time, wall: Moment) -> Option<KnownClusters> {
-        if !take(&mut self.is_unsaved) {
-            return None;
-        }
-        self.next_save_at = now.after(SAVE_INTERVAL);
+    /// Returns the clusters for the health file. `wall` is the calendar time of `now`.
+    pub fn known(&self, now: Time, wall: Moment) -> KnownClusters {
         let (mut healthy, mut others) = (Vec::new(), Vec::new());
         let known = self
             .clusters
@@ -145,11 +129,11 @@ impl ClusterHealth {
                 }),
             }
         }
-        Some(KnownClusters {
+        KnownClusters {
             version: VERSION,
             healthy,
             others,
-        })
+        }
     }
 
     /// Returns the announced level of a cluster.
@@ -241,7 +225,7 @@ impl ClusterHealth {
         let watched = entry.or_insert_with(|| Box::new(Watched::new(now)));
         watched.note(now, event);
         if matches!(event.kind, EventKind::ClusterAppeared { .. }) {
-            self.is_unsaved |= self.lost.remove(name).is_some();
+            self.is_changed |= self.lost.remove(name).is_some();
         }
         let is_urgent = watched.has_loss() || event.kind == EventKind::ClusterGone;
         let at = if is_urgent { now } else { now.after(DELAY) };
@@ -317,7 +301,7 @@ impl ClusterHealth {
             is_shut_down,
         };
         let (event, unstable) = watched.check(now, name, contact);
-        self.is_unsaved |= before != (watched.is_known(), watched.tracker().stored());
+        self.is_changed |= before != (watched.is_known(), watched.tracker().stored());
         match unstable {
             Some(finding) => self.unstable.insert(name.clone(), finding),
             None => self.unstable.remove(name),
@@ -350,7 +334,7 @@ impl ClusterHealth {
         }
         self.lost.remove(name);
         self.unstable.remove(name);
-        self.is_unsaved |= watched.is_known();
+        self.is_changed |= watched.is_known();
         Some(watched)
     }
 }
@@ -370,8 +354,6 @@ const VERSION: u64 = 1;
 
 /// Time from an event of a cluster until its check.
 const DELAY: Millis = Millis(1_000);
-
-const SAVE_INTERVAL: Millis = Millis(2_000);
 
 /// Time for which a lost cluster is reported.
 const WEEK: Millis = Millis(7 * 24 * 3_600_000);

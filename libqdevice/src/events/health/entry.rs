@@ -36,12 +36,14 @@ enum Occurrence {
     Failure,
 }
 
-/// Whether an open problem has stayed, or keeps coming and going.
+/// How an event describes a problem.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(in crate::events) enum Course {
     Lasting,
+    /// It keeps coming and going.
     Unstable,
+    Ended,
 }
 
 impl Entry {

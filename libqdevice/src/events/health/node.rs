@@ -24,7 +24,7 @@ pub struct NodeHealth {
     unstable: Option<Finding>,
     shut_down: Vec<NodeId>,
     stored: NodeProblems,
-    is_unsaved: bool,
+    is_changed: bool,
 }
 
 /// The open problems of a node, as its next start needs them.
@@ -57,7 +57,7 @@ impl NodeHealth {
 
     /// Whether the open problems have changed since the last call.
     pub fn take_changed(&mut self) -> bool {
-        take(&mut self.is_unsaved)
+        take(&mut self.is_changed)
     }
 
     /// Returns the open problems. `None` if neither a report nor a file has provided them yet.
@@ -184,13 +184,13 @@ impl NodeHealth {
         let event = tracker
             .update(now, &problems)
             .map(|news| event(&news, &view));
-        self.unstable = unstable_finding(tracker.flapping(now), &view);
+        self.unstable = unstable_finding(&tracker.flapping(now), &view);
         let planned = problems.iter().filter(|(problem, _)| problem.is_planned());
         self.shut_down = planned.filter_map(|(problem, _)| problem.node()).collect();
         self.was_quorate = report.quorate;
         let open = tracker.stored();
         if is_first || open != self.stored.open {
-            self.is_unsaved = true;
+            self.is_changed = true;
             self.stored = NodeProblems {
                 version: VERSION,
                 cluster: report.cluster.clone(),

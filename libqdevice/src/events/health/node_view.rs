@@ -1,15 +1,17 @@
 //! The problems of a node's diagnosis in the light of how they began, and their wording in an alarm.
 
-use super::entry::Course;
-use super::grammar::{Predicate, has, is, keeps, node_list, opening, plain};
-use super::message::{NO_REBOOT, Phrases, Wording, after_shutdown};
+use super::entry::Course::{self, Ended, Lasting, Unstable};
+use super::grammar::{node_list, opening};
+use super::message::{NO_REBOOT, Wording, after_shutdown};
 use super::peers::Peers;
 use super::tracker::Tracker;
 use super::urgency::{Departure, SETTLING, Urgency};
 use crate::base::{NodeId, NodeState, ServerLoss, Time, Vote};
+use crate::report::Problem::{
+    self, ArbiterLost, Fault, NoVote, NodeApart, NodeMissing, NodeStopped,
+};
 use crate::report::{
-    BROKEN_LINK_FIX, BackingServer, Condition, DeviceReport, Diagnosis, HealthState, Problem,
-    node_condition,
+    BROKEN_LINK_FIX, BackingServer, Condition, DeviceReport, Diagnosis, HealthState, node_condition,
 };
 use std::collections::BTreeMap;
 
@@ -43,7 +45,7 @@ impl NodeView<'_> {
             .collect();
         if !report.all_servers().iter().any(BackingServer::is_connected) {
             // Only an arbiter can tell that another member has reconnected.
-            let members = report.membership.iter().copied().map(Problem::NodeApart);
+            let members = report.membership.iter().copied().map(NodeApart);
             let hidden = members.filter(|problem| tracker.is_ongoing(problem));
             problems.extend(hidden.map(|problem| (problem, Urgency::Routine)));
         }
@@ -57,11 +59,11 @@ impl NodeView<'_> {
     )]
     fn assess(&self, now: Time, problem: Problem, tracker: &Tracker) -> Option<(Problem, Urgency)> {
         let urgency = match &problem {
-            Problem::NodeMissing(node) => return Some(self.of_absent(*node, tracker)),
-            Problem::ArbiterLost(host) => return self.of_arbiter(host),
-            Problem::NodeApart(node) => self.of_apart(now, *node),
+            NodeMissing(node) => return Some(self.of_absent(*node, tracker)),
+            ArbiterLost(host) => return self.of_arbiter(host),
+            NodeApart(node) => self.of_apart(now, *node),
             Problem::NoQuorum if self.was_quorate => Urgency::Immediate,
-            Problem::NoVote(_) => Urgency::Aftermath,
+            NoVote(_) => Urgency::Aftermath,
             _ => Urgency::Routine,
         };
         Some((problem, urgency))
@@ -73,7 +75,7 @@ impl NodeView<'_> {
             Some(Link::Left)
                 if report.quorate && report.cast.vote != Vote::Ack && report.joining.is_none() =>
             {
-                return Some((Problem::NoVote(report.node), Urgency::Aftermath));
+                return Some((NoVote(report.node), Urgency::Aftermath));
             }
             Some(Link::Left) => return None,
             Some(Link::Stopped) if self.is_rejected_by(host) => Urgency::Suspect,
@@ -83,21 +85,19 @@ impl NodeView<'_> {
             Some(Link::Lost(_)) if self.server(host)?.vote != Vote::Ack => Urgency::Harmful,
             Some(Link::Lost(_) | Link::UpSince(_)) | None => Urgency::Routine,
         };
-        Some((Problem::ArbiterLost(host.to_owned()), urgency))
+        Some((ArbiterLost(host.to_owned()), urgency))
     }
 
     fn of_absent(&self, node: NodeId, tracker: &Tracker) -> (Problem, Urgency) {
-        let stopped = Problem::NodeStopped(node);
+        let stopped = NodeStopped(node);
         // An outage of a few seconds can split the ring, which merges again before the arbiter decides.
         let is_decided = self.report.cast.vote == Vote::Ack || !self.report.quorate;
         match self.peers.departure(node) {
             Departure::Clean => (stopped, Urgency::Orderly),
-            Departure::Silent if is_decided => (Problem::NodeMissing(node), Urgency::Suspect),
+            Departure::Silent if is_decided => (NodeMissing(node), Urgency::Suspect),
             // This daemon has restarted since.
             Departure::Unknown if tracker.is_ongoing(&stopped) => (stopped, Urgency::Orderly),
-            Departure::Silent | Departure::Unknown => {
-                (Problem::NodeMissing(node), Urgency::Routine)
-            }
+            Departure::Silent | Departure::Unknown => (NodeMissing(node), Urgency::Routine),
         }
     }
 
@@ -137,25 +137,32 @@ impl NodeView<'_> {
             .is_some_and(|one| !one.is_connected() && one.rejects_node())
     }
 
-    fn arbiter_loss(&self, host: &str) -> Predicate {
-        let loss = has(format!("no connection to {}", arbiter(host)));
-        match self.links.get(host) {
-            _ if self.is_rejected_by(host) => {
-                loss.with_detail("the arbiter answers, but the handshake fails")
-            }
-            Some(Link::Lost(ServerLoss::Closed) | Link::Stopped) => {
-                loss.with_detail("it closed the connection, so it was probably stopped")
-            }
-            Some(Link::Lost(ServerLoss::Silent)) => loss.with_detail("no replies are arriving"),
-            Some(_) | None => loss,
+    fn arbiter_loss(&self, host: &str, course: Course) -> String {
+        let arbiter = format!("the arbiter at {}", host.escape_debug());
+        let remark = match self.links.get(host) {
+            _ if self.is_rejected_by(host) => " (the arbiter answers, but the handshake fails)",
+            Some(Link::Lost(ServerLoss::Closed) | Link::Stopped) => PROBABLY_STOPPED,
+            Some(Link::Lost(ServerLoss::Silent)) => " (no replies are arriving)",
+            Some(_) | None => "",
+        };
+        let is_used = self
+            .server(host)
+            .is_some_and(|one| one.is_connected() || one.counts);
+        match course {
+            Lasting => format!("has no connection to {arbiter}{remark}"),
+            Unstable => format!("keeps losing the connection to {arbiter}"),
+            Ended if is_used => format!("has reconnected to {arbiter}"),
+            Ended => format!("no longer uses {arbiter}"),
         }
     }
 
-    fn fault(&self, state: HealthState) -> Predicate {
-        let fault = is(format!("in state {}", state.word()));
-        match self.diagnosis.describe(&Problem::Fault(state)) {
-            Some(finding) => fault.with_detail(&finding.text),
-            None => fault,
+    fn fault(&self, state: HealthState, course: Course) -> String {
+        let word = state.word();
+        match (course, self.diagnosis.describe(&Fault(state))) {
+            (Lasting, Some(finding)) => format!("is in state {word} ({})", finding.text),
+            (Lasting, None) => format!("is in state {word}"),
+            (Unstable, _) => format!("keeps returning to state {word}"),
+            (Ended, _) => format!("is no longer in state {word}"),
         }
     }
 
@@ -166,14 +173,13 @@ impl NodeView<'_> {
         })
     }
 
-    fn absence(&self, node: NodeId) -> Predicate {
+    fn absence(&self, node: NodeId) -> &'static str {
         if !self.report.quorate || self.diagnosis.is_cut_off() {
-            is("unreachable from here")
+            "is unreachable from here"
         } else if self.peers.departure(node) == Departure::Silent {
-            plain("stopped", "responding")
-                .with_detail("no shutdown was announced, so this may be a crash or a network split")
+            "stopped responding (no shutdown was announced, so this may be a crash or a network split)"
         } else {
-            is("down or cut off")
+            "is down or cut off"
         }
     }
 
@@ -206,25 +212,18 @@ impl NodeView<'_> {
     fn advice_without_quorum(&self) -> String {
         let (own, absent) = (self.own_name(), self.absent_names());
         let doctor = format!("run corosync-qdevice-tool doctor on {own}");
+        let servers = self.report.all_servers();
+        let is_rejected = servers.iter().any(|one| self.is_rejected_by(&one.host));
         match (absent.is_empty(), self.report.reaches_arbiters()) {
             (true, _) => doctor,
             (false, true) if self.has_lost_split() => format!(
-                "repair the network between the nodes (corosync-cfgtool -s shows the links). Do not restart {absent} before you \
-                 have checked where the services are running"
+                "repair {LINKS}. Do not restart {absent} before you have checked where the services are running"
             ),
             (false, true) => format!(
                 "start {absent}, or repair the cluster network (corosync-cfgtool -s shows the links). For details, {doctor}"
             ),
-            (false, false)
-                if self
-                    .report
-                    .all_servers()
-                    .iter()
-                    .any(|one| self.is_rejected_by(&one.host)) =>
-            {
-                format!(
-                    "{doctor} to check the certificates, the clocks and the settings, or bring back {absent}"
-                )
+            (false, false) if is_rejected => {
+                format!("{doctor} {CHECK_ACCESS}, or bring back {absent}")
             }
             (false, false) => format!(
                 "check the network of {own}, then bring back {absent} or the arbiter. If you cannot, {doctor}"
@@ -233,116 +232,69 @@ impl NodeView<'_> {
     }
 }
 
-fn arbiter(host: &str) -> String {
-    format!("the arbiter at {}", host.escape_debug())
-}
-
 impl Wording for NodeView<'_> {
     fn subject(&self, problem: &Problem) -> String {
         let node = problem.node().unwrap_or(self.report.node);
         self.report.names().phrase(node)
     }
 
-    fn phrases(&self, problem: &Problem) -> Phrases {
-        match problem {
-            Problem::Fault(state) => Phrases {
-                lasting: self.fault(*state),
-                unstable: keeps(format!("returning to state {}", state.word())),
-                ended: is(format!("no longer in state {}", state.word())),
-            },
-            Problem::ArbiterLost(host) => Phrases {
-                lasting: self.arbiter_loss(host),
-                unstable: keeps(format!("losing the connection to {}", arbiter(host))),
-                ended: match self.server(host) {
-                    Some(server) if server.is_connected() || server.counts => {
-                        has(format!("reconnected to {}", arbiter(host)))
-                    }
-                    Some(_) | None => plain("no longer uses", arbiter(host)),
-                },
-            },
-            Problem::ClientRejected
-            | Problem::ClusterLost
-            | Problem::ClusterStopped
-            | Problem::NoQuorum => Phrases {
-                lasting: has("no quorum"),
-                unstable: keeps("losing quorum"),
-                ended: has("quorum again"),
-            },
-            Problem::NodeMissing(node) | Problem::NodeStopped(node) => Phrases {
-                lasting: if problem.is_planned() {
-                    plain("shut", "down cleanly")
-                } else {
-                    self.absence(*node)
-                },
-                unstable: keeps("dropping out of the cluster"),
-                ended: is("reachable in the cluster again"),
-            },
-            Problem::NodeApart(node) => Phrases {
-                lasting: if self.peers.has_ended(*node) {
-                    is("in the cluster, but without a running corosync-qdevice")
-                } else {
-                    is("in the cluster, but not connected to the arbiter")
-                },
-                unstable: keeps("losing the connection to the arbiter"),
-                ended: is("connected to the arbiter again"),
-            },
-            Problem::NoVote(_) => Phrases {
-                lasting: has("no vote from the arbiter"),
-                unstable: keeps("losing the vote of the arbiter"),
-                ended: if self.report.cast.vote == Vote::Ack {
-                    has("the vote again")
-                } else {
-                    plain("still has", "no vote")
-                },
-            },
-        }
-    }
-
-    fn is_configured(&self, node: NodeId) -> bool {
-        self.report.configured.iter().any(|one| one.id == node)
+    fn predicate(&self, problem: &Problem, course: Course) -> String {
+        let is_removed = |node| self.report.configured.iter().all(|one| one.id != node);
+        let text = match (problem, course) {
+            (_, Ended) if problem.node().is_some_and(is_removed) => "is no longer configured",
+            (Fault(state), _) => return self.fault(*state, course),
+            (ArbiterLost(host), _) => return self.arbiter_loss(host, course),
+            (NodeStopped(_), Lasting) => "shut down cleanly",
+            (NodeMissing(node), Lasting) => self.absence(*node),
+            (NodeMissing(_) | NodeStopped(_), Unstable) => "keeps dropping out of the cluster",
+            (NodeMissing(_) | NodeStopped(_), Ended) => "is reachable in the cluster again",
+            (NodeApart(node), Lasting) if self.peers.has_ended(*node) => {
+                "is in the cluster, but without a running corosync-qdevice"
+            }
+            (NodeApart(_), Lasting) => "is in the cluster, but not connected to the arbiter",
+            (NodeApart(_), Unstable) => "keeps losing the connection to the arbiter",
+            (NodeApart(_), Ended) => "is connected to the arbiter again",
+            (NoVote(_), Lasting) => "has no vote from the arbiter",
+            (NoVote(_), Unstable) => "keeps losing the vote of the arbiter",
+            (NoVote(_), Ended) if self.report.cast.vote == Vote::Ack => "has the vote again",
+            (NoVote(_), Ended) => "still has no vote",
+            // The only other problem of a node is the loss of its quorum.
+            (_, Lasting) => "has no quorum",
+            (_, Unstable) => "keeps losing quorum",
+            (_, Ended) => "has quorum again",
+        };
+        text.to_owned()
     }
 
     fn advice(&self, problem: &Problem, course: Course, who: &str) -> String {
         let doctor = format!("run corosync-qdevice-tool doctor on {who}");
         match (problem, course) {
-            (Problem::NoVote(_), _) if !self.have_others_stopped() => format!(
+            (NoVote(_), _) if !self.have_others_stopped() => format!(
                 "check the network between the nodes (corosync-cfgtool -s on each node shows its links). For details, {doctor}"
             ),
-            (Problem::Fault(HealthState::RingStalled), _) => BROKEN_LINK_FIX.to_owned(),
-            (Problem::Fault(_) | Problem::NoVote(_), _) => doctor,
-            (Problem::ArbiterLost(host), _) if self.is_rejected_by(host) => format!(
-                "{doctor} to check the certificates, the clocks and the settings. {NO_REBOOT}"
-            ),
-            _ if !self.report.quorate && course == Course::Lasting => self.advice_without_quorum(),
+            (Fault(HealthState::RingStalled), _) => BROKEN_LINK_FIX.to_owned(),
+            (Fault(_) | NoVote(_), _) => doctor,
+            (ArbiterLost(host), _) if self.is_rejected_by(host) => {
+                format!("{doctor} {CHECK_ACCESS}. {NO_REBOOT}")
+            }
+            (_, Lasting) if !self.report.quorate => self.advice_without_quorum(),
             _ if self.diagnosis.is_cut_off() && !self.have_others_stopped() => format!(
-                "check the network connection of {} first, then the network between the nodes (corosync-cfgtool -s shows the links) \
-                 and the state of {}",
+                "check the network connection of {} first, then {LINKS} and the state of {}",
                 self.own_name(),
                 self.absent_names()
             ),
-            (
-                Problem::ClientRejected
-                | Problem::ClusterLost
-                | Problem::ClusterStopped
-                | Problem::NoQuorum
-                | Problem::NodeMissing(_),
-                _,
-            ) => {
-                format!(
-                    "check the state of {who}, and the network between the nodes (corosync-cfgtool -s shows the links)"
-                )
-            }
-            (Problem::NodeStopped(_), _) => after_shutdown(who),
-            (Problem::ArbiterLost(host), Course::Lasting) => format!(
+            (NodeStopped(_), _) => after_shutdown(who),
+            (ArbiterLost(host), Lasting) => format!(
                 "check that corosync-qnetd is running on {} and that {who} can reach it. {NO_REBOOT}. For details, {doctor}",
                 host.escape_debug()
             ),
-            (Problem::NodeApart(_), Course::Lasting) => {
+            (NodeApart(_), Lasting) => {
                 format!("{doctor} to check the daemon and its connection. {NO_REBOOT}")
             }
-            (Problem::ArbiterLost(_) | Problem::NodeApart(_), Course::Unstable) => {
+            (ArbiterLost(_) | NodeApart(_), _) => {
                 format!("check the network between {who} and the arbiter. {NO_REBOOT}")
             }
+            (_, _) => format!("check the state of {who}, and {LINKS}"),
         }
     }
 
@@ -385,3 +337,7 @@ impl Wording for NodeView<'_> {
         })
     }
 }
+
+const LINKS: &str = "the network between the nodes (corosync-cfgtool -s shows the links)";
+const CHECK_ACCESS: &str = "to check the certificates, the clocks and the settings";
+const PROBABLY_STOPPED: &str = " (it closed the connection, so it was probably stopped)";

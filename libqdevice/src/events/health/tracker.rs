@@ -8,7 +8,7 @@ use super::urgency::{RECONNECTING, Urgency};
 use crate::base::{Change, Millis, Time};
 use crate::report::{HealthLevel, Problem};
 use serde::{Deserialize, Serialize};
-use std::mem::{replace, take};
+use std::mem::take;
 
 /// The recent problems of a node or a cluster.
 #[derive(Debug, Clone)]
@@ -33,9 +33,8 @@ pub(super) struct Announcement {
     pub(super) level: Change<HealthLevel>,
     /// All open problems, beginning with the worst one.
     pub(super) open: Vec<(Problem, Course)>,
-    /// The open problems that are new, or have changed their course.
-    pub(super) raised: Vec<Problem>,
-    pub(super) cleared: Vec<(Problem, Course)>,
+    /// The problems that are new or have changed their course, followed by those that have ended.
+    pub(super) news: Vec<(Problem, Course)>,
     /// How long the problems must stay away, or have done so, to get their all-clear.
     pub(super) hold: Millis,
     /// Whether the only news is that planned work has begun or ended.
@@ -168,11 +167,12 @@ impl Tracker {
     }
 
     /// Returns the problems that keep returning within minutes, whether or not they are present.
-    pub(super) fn flapping(&self, now: Time) -> impl Iterator<Item = &Problem> {
+    pub(super) fn flapping(&self, now: Time) -> Vec<(Problem, Course)> {
         self.entries
             .iter()
-            .filter(move |one| one.history().is_flapping() && one.course(now) == Course::Unstable)
-            .map(Entry::problem)
+            .filter(|one| one.history().is_flapping() && one.course(now) == Course::Unstable)
+            .map(|one| (one.problem().clone(), Course::Unstable))
+            .collect()
     }
 
     /// Describes the open problems as they are now, as if they were all new.
@@ -186,8 +186,7 @@ impl Tracker {
                 new: levels.max().unwrap_or(HealthLevel::Ok),
             },
             open: self.current_problems(now),
-            raised: current.iter().map(|one| one.problem().clone()).collect(),
-            cleared: Vec::new(),
+            news: self.current_problems(now),
             hold: holds.max().unwrap_or(Millis(0)),
             is_routine: false,
             has_restarted: false,
@@ -292,7 +291,7 @@ impl Tracker {
             return Some(began_at);
         }
         match entry.announced() {
-            Some(Course::Lasting) => None,
+            Some(Course::Lasting | Course::Ended) => None,
             Some(Course::Unstable) => Some(began_at.after(STAY)),
             None => {
                 let due_at = self.troubled_since?.after(urgency.announced_after());
@@ -336,32 +335,30 @@ impl Tracker {
                 let is_new = entry.announce(now);
                 is_routine &= entry.is_planned() || !is_new && level <= self.level;
                 raised.extend(is_new.then_some(problem));
-            } else if let Some(course) = entry.announced() {
+            } else if entry.is_open() {
                 // A node that was without its arbiter and is now dead has not recovered.
                 if !present.iter().any(|other| other.covers(&problem)) {
                     is_routine &= entry.is_planned();
                     held = held.max(entry.history().hold());
-                    cleared.push((problem, course));
+                    cleared.push((problem, Course::Ended));
                 }
                 entry.close();
             }
         }
-        let summary = self.summary(now);
-        let is_same_level = replace(&mut self.level, summary.level.new) == summary.level.new;
-        if is_same_level && raised.is_empty() && cleared.is_empty() {
-            return None;
+        let mut announcement = self.summary(now);
+        announcement
+            .news
+            .retain(|(problem, _)| raised.contains(problem));
+        announcement.news.extend(cleared);
+        self.level = announcement.level.new;
+        if announcement.open.is_empty() {
+            announcement.hold = held;
         }
-        Some(Announcement {
-            hold: if summary.open.is_empty() {
-                held
-            } else {
-                summary.hold
-            },
+        let is_news = announcement.level.is_real() || !announcement.news.is_empty();
+        is_news.then(|| Announcement {
             has_restarted: take(&mut self.has_restarted),
-            raised,
-            cleared,
             is_routine,
-            ..summary
+            ..announcement
         })
     }
 }

@@ -209,7 +209,7 @@ impl Watched {
         let announcement = self.tracker.update(now, &problems);
         self.is_known |= self.tracker.level() != HealthLevel::Starting;
         let event = announcement.map(|news| self.event(news, name, contact));
-        let unstable = unstable_finding(self.tracker.flapping(now), &self.view(name, contact));
+        let unstable = unstable_finding(&self.tracker.flapping(now), &self.view(name, contact));
         self.has_loss = false;
         for departed in &mut self.departed {
             departed.is_new = false;
@@ -221,17 +221,18 @@ impl Watched {
 
     pub(super) fn event(
         &self,
-        mut news: Announcement,
+        mut announcement: Announcement,
         name: &ClusterName,
         contact: Contact<'_>,
     ) -> Event {
         if contact.report.is_none() {
             // The problems of the nodes may have ended unseen.
-            news.open.retain(|(problem, _)| !is_hidden(problem));
+            announcement.open.retain(|(problem, _)| !is_hidden(problem));
+            announcement.news.retain(|(problem, _)| !is_hidden(problem));
         }
         Event {
             cluster: Some(name.clone()),
-            ..event(&news, &self.view(name, contact))
+            ..event(&announcement, &self.view(name, contact))
         }
     }
 

@@ -69,15 +69,18 @@ fn change(
     events
 }
 
-fn stored(health: &mut ClusterHealth) -> Vec<u8> {
-    serde_json::to_vec(&health.take_unsaved(Time::default(), Moment(0))).unwrap()
+fn stored(health: &ClusterHealth) -> Vec<u8> {
+    serde_json::to_vec(&health.known(Time::default(), Moment(0))).unwrap()
 }
 
 #[test]
 fn cluster_without_a_level_is_not_missed() {
     let mut health = ClusterHealth::default();
     assert_eq!(change(&mut health, 0, &["K".into()], None), 0);
-    assert_eq!((health.next_deadline(), health.save_due_at()), (None, None));
+    assert_eq!(
+        (health.next_deadline(), health.take_changed()),
+        (None, false)
+    );
 }
 
 #[test]
@@ -90,7 +93,7 @@ fn number_and_names_of_lost_clusters_are_limited() {
     assert_eq!(change(&mut health, 5, &names, None), names.len());
     assert!(health.lost_names().count() <= MAX_KNOWN);
     assert_eq!(health.forget(&long), Err(UnknownCluster));
-    let known = KnownClusters::from_text(&stored(&mut health)).unwrap();
+    let known = KnownClusters::from_text(&stored(&health)).unwrap();
     let restored = ClusterHealth::restored(Time::default(), Moment(0), known);
     assert!(restored.lost_names().eq(health.lost_names()));
     assert!(restored.lost_names().any(|name| *name == binary));
@@ -106,7 +109,7 @@ fn problems_of_one_cluster_are_limited() {
     };
     report.nodes[0].configured = (1..2_000).map(node).collect();
     assert_eq!(change(&mut health, 0, &["K".into()], Some(&report)), 1);
-    assert!(stored(&mut health).len() < 4_000);
+    assert!(stored(&health).len() < 4_000);
 }
 
 #[test]

@@ -353,8 +353,11 @@ impl World {
             let is_true = |view: &_| is_true(&subject, ARBITER, *view);
             assert!(views.iter().any(is_true), "{now:?}, {views:?}: {subject}");
         }
-        let known = self.server.take_unsaved(now, wall(now));
-        mailbox.save(now, known.map(|known| json!(known)));
+        let is_changed = self.server.take_changed();
+        mailbox.save(
+            now,
+            is_changed.then(|| json!(self.server.known(now, wall(now)))),
+        );
     }
 
     fn step_server(&mut self) {
