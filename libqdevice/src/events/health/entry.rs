@@ -26,7 +26,7 @@ pub(in crate::events) struct Entry {
     has_become_unstable: bool,
 }
 
-/// What is known about the present occurrence of a problem.
+/// The verdict on the present occurrence of a problem.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Occurrence {
     /// It may still turn out to be a step of routine work, such as the restart of a daemon.

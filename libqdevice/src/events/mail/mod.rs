@@ -5,7 +5,7 @@
 //!
 //! ```text
 //! message  the texts of an event
-//! topic    what the recipient knows about one cluster, and has yet to learn
+//! topic    the mailed problems and the unsent news of one cluster
 //! notices  events that have no all-clear
 //! compose  writes the mail
 //! outbox   groups the news, and keeps it until a mail server has accepted it

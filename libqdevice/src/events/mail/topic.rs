@@ -1,4 +1,4 @@
-//! What the recipient knows about one cluster, and has yet to learn.
+//! The mailed problems and the unsent news of one cluster.
 
 use super::message::{DAY, Message, WEEK};
 use crate::base::{Millis, Time};

@@ -413,7 +413,7 @@ fn node_that_is_off_is_not_called_rejected() {
 }
 
 #[test]
-fn loss_of_quorum_is_mailed_again_after_a_better_level() {
+fn better_level_ends_silence_about_quorum() {
     let mut world = World::healthy();
     for _ in 0..3 {
         world.flap(&[RING], 30, 400);
@@ -483,7 +483,7 @@ fn boot_sends_no_reminder_before_it_has_looked() {
 }
 
 #[test]
-fn grouped_all_clear_is_not_sent_into_a_new_split() {
+fn no_all_clear_is_sent_into_a_new_split() {
     let mut world = World::healthy();
     world.ring_timeout = 1;
     world.flap(&[N2], 40, 18);

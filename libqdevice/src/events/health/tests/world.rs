@@ -37,7 +37,7 @@ pub(super) struct World {
     pub(super) server: ClusterHealth,
     /// Last report of each connected node.
     sessions: [Option<Sight>; 2],
-    /// The same a second earlier, because the arbiter collects reports for that long before it judges them.
+    /// The reports of a second earlier, because the arbiter collects them for that long before it judges them.
     earlier_sessions: [Option<Sight>; 2],
     pub(super) mailboxes: [Mailbox; 3],
     pub(super) events: [Vec<Event>; 3],
