@@ -86,11 +86,29 @@ impl Connection {
                         return joins.serve(framed, address_text(self.from));
                     }
                     Err(error) => {
+                        if matches!(error, LinkError::Write(_)) {
+                            self.receive_last_messages(&mut framed);
+                        }
                         self.log_end(&error);
                         return self.end(end_event(self.client.peer, &error));
                     }
                 }
             }
+        }
+    }
+
+    /// Handles the messages that a client has sent before it closed the connection.
+    ///
+    /// A stopping node does not wait for replies, so a write can fail while its goodbye is still unread. Its clean stop would then
+    /// look like a failure.
+    fn receive_last_messages(&self, framed: &mut Framed<Transport>) {
+        const LIMIT: usize = 8;
+        for _ in 0..LIMIT {
+            let Some(message) = framed.take_arrived() else {
+                return;
+            };
+            let bytes = framed.take_bytes_read();
+            self.hub.lock().receive(self.client.peer, message, bytes);
         }
     }
 

@@ -6,7 +6,7 @@ use std::future::poll_fn;
 use std::io;
 use std::mem::MaybeUninit;
 use std::pin::Pin;
-use std::task::{Context, Poll, ready};
+use std::task::{Context, Poll, Waker, ready};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 /// Selects what [`Framed::next`] reads.
@@ -173,6 +173,15 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Framed<S> {
         mut room: impl FnMut(Demand) -> bool,
     ) -> Result<Option<Result<Message, Malformed>>, LinkError> {
         poll_fn(|cx| self.poll_next(reading, &mut room, cx)).await
+    }
+
+    /// Returns the next short message if it has already arrived. Unlike [`next`](Self::next), this also works after a write has failed.
+    pub fn take_arrived(&mut self) -> Option<Result<Message, Malformed>> {
+        let mut cx = Context::from_waker(Waker::noop());
+        match self.poll_receive(Reading::On, &mut |_| false, &mut cx) {
+            Poll::Ready(Ok(message)) => message,
+            Poll::Ready(Err(_)) | Poll::Pending => None,
+        }
     }
 
     fn poll_next(
@@ -368,6 +377,19 @@ mod tests {
         let (answers, received) = tokio::join!(client, framed.next(Reading::Gathering));
         assert_eq!(answers, [bytes(11), bytes(12)].concat());
         assert_eq!(received.unwrap(), Ok(echo(3)));
+    }
+
+    #[tokio::test]
+    async fn last_message_survives_a_failed_reply() {
+        let (ours, mut theirs) = duplex(1024);
+        let mut framed = Framed::new(ours, 100);
+        theirs.write_all(&bytes(1)).await.unwrap();
+        drop(theirs);
+        framed.queue(bytes(2));
+        let result = framed.next(Reading::On).await;
+        assert!(matches!(result, Err(LinkError::Write(_))), "{result:?}");
+        assert_eq!(framed.take_arrived(), Some(Ok(echo(1))));
+        assert_eq!(framed.take_arrived(), None);
     }
 
     #[tokio::test]
