@@ -233,6 +233,13 @@ fn every_recipient_gets_the_mail() {
     let (status, received) = host.run_with_server("220 250 250 550 250 354 250");
     assert_has(&received, "RCPT TO:<ops>\r\nDATA");
     assert_eq!(status, 1);
+
+    host.write("proc/self/status", "NoNewPrivs: 0");
+    host.program(
+        "sendmail",
+        "cat >/dev/null; test \"$*\" = '-i ops' || exit 65; echo ops >sent",
+    );
+    assert_eq!((host.run("mail").0, host.sent()), (78, "ops\n".to_owned()));
 }
 
 /// Checks the limits of RFC 5321 and 5322. dma also refuses a line of exactly 998 bytes.
