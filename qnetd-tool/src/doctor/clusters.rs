@@ -341,7 +341,10 @@ mod tests {
         let text = found(|_, _| ());
         let split = "ERROR    Cluster \"hospital-east\" is split into east1 and east2 | east3 and east4: east1 and east2 have the vote\n";
         assert!(text.contains(split), "{text}");
-        let missing = "ERROR    Nodes 2, 3 and 4 of cluster \"a b\" are not connected, but other nodes can see them. ";
+        let apart =
+            "ERROR    Node 2 of cluster \"a b\" is not connected, but other nodes can see it. ";
+        assert!(text.contains(apart), "{text}");
+        let missing = "WARNING  Nodes 3 and 4 of cluster \"a b\" are not connected\n";
         assert!(text.contains(missing), "{text}");
         let text = found(|_, clusters| clusters[1].nodes[0].membership = vec![NodeId(1)]);
         let missing = "WARNING  Nodes 2, 3 and 4 of cluster \"a b\" are not connected\n         Fix: start nodes 2, 3 and 4,";

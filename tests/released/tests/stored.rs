@@ -140,17 +140,14 @@ fn unchanged_content_is_written_as_before() {
 /// Both files contain an alarm about the missing node 2.
 #[test]
 fn open_alarms_are_written_as_before() {
-    let text = read("a67c8df8", "servers.health");
-    let problems = NodeProblems::from_text(text.as_bytes()).unwrap();
-    assert_eq!(serde_json::to_string(&problems).unwrap(), text);
-    let stored = StoredAlarms::<NodeProblems>::from_text(text.as_bytes()).unwrap();
-    assert_eq!((stored.problems, stored.running), (problems, false));
+    assert_alarm_is_kept::<NodeProblems>(&read("a67c8df8", "servers.health"));
+    assert_alarm_is_kept::<KnownClusters>(&read("a67c8df8", "state.health"));
+}
 
-    let text = read("a67c8df8", "state.health");
-    let clusters = KnownClusters::from_text(text.as_bytes()).unwrap();
-    assert_eq!(serde_json::to_string(&clusters).unwrap(), text);
-    let stored = StoredAlarms::<KnownClusters>::from_text(text.as_bytes()).unwrap();
-    assert_eq!((stored.problems, stored.running), (clusters, false));
+fn assert_alarm_is_kept<T: Serialize + DeserializeOwned>(text: &str) {
+    let stored = StoredAlarms::<T>::from_text(text.as_bytes()).unwrap();
+    assert_eq!(serde_json::to_string(&stored.problems).unwrap(), text);
+    assert!(!stored.running);
 }
 
 /// Both files contain that alarm too, and its mail, which the mail server has not accepted.

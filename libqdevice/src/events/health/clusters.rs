@@ -4,7 +4,7 @@ use super::tracker::{BOOT, StoredProblems};
 use super::troubles::Troubles;
 use super::urgency::{Departure, RECONNECTING};
 use super::watched::{Contact, Watched};
-use crate::base::{ClusterName, Millis, NodeId, StoredFault, Time, parse_stored};
+use crate::base::{ClusterName, Millis, NodeId, Time};
 use crate::events::{Event, EventKind};
 use crate::report::checks::Finding;
 use crate::report::{ClusterReport, HealthLevel, LostCluster, Moment, UnstableCluster};
@@ -51,12 +51,6 @@ struct KnownCluster {
     shut_down: bool,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     since_start: bool,
-}
-
-impl KnownClusters {
-    pub fn from_text(text: &[u8]) -> Result<Self, StoredFault> {
-        parse_stored(text, &[VERSION])
-    }
 }
 
 /// The server has no memory of this cluster.

@@ -1,6 +1,6 @@
 //! The state of one problem in a tracker.
 
-use super::recurrence::{LONG_OUTAGE, Recurrence, STAY};
+use super::recurrence::Recurrence;
 use super::urgency::{SETTLING, Urgency};
 use crate::base::{Millis, Time};
 use crate::report::{HealthLevel, Problem};
@@ -103,6 +103,10 @@ impl Entry {
         self.announced.is_some()
     }
 
+    pub(super) const fn is_unannounced(&self) -> bool {
+        self.is_present() && !self.is_open()
+    }
+
     /// Whether the problem is present because of a clean stop.
     pub(super) fn is_clean_stop(&self) -> bool {
         self.occurrence == Occurrence::Planned
@@ -121,8 +125,13 @@ impl Entry {
         self.has_become_unstable
     }
 
+    /// Returns when the present outage of an unstable problem has lasted long enough to be announced.
+    pub(super) fn stays_at(&self) -> Time {
+        self.changed_at.after(self.history.notable_outage())
+    }
+
     pub(in crate::events) fn course(&self, now: Time) -> Course {
-        let has_stayed = self.is_present() && self.changed_at.after(STAY) <= now;
+        let has_stayed = self.is_present() && self.stays_at() <= now;
         if self.history.is_unstable() && !has_stayed {
             Course::Unstable
         } else {
@@ -142,8 +151,10 @@ impl Entry {
     pub(super) fn observe(&mut self, now: Time, urgency: Option<Urgency>) {
         if self.is_failing() && urgency.is_none() {
             self.recovered_at = now;
-            if self.changed_at.after(LONG_OUTAGE) <= now {
-                self.history = Recurrence::default();
+            self.history.on_recovery(now.since(self.changed_at));
+            if self.history.is_unstable() {
+                // The next outage that lasts is news again.
+                self.announced = Some(Course::Unstable);
             }
         }
         if self.is_present() != urgency.is_some() {

@@ -4,7 +4,7 @@ use super::message::{event, last_event, unstable_finding};
 use super::node_view::{Link, NodeView};
 use super::peers::Peers;
 use super::tracker::{StoredProblems, Tracker};
-use crate::base::{Change, NodeId, ServerLoss, StoredFault, Time, parse_stored};
+use crate::base::{Change, NodeId, ServerLoss, Time};
 use crate::client::{Notice, Reason};
 use crate::events::Event;
 use crate::report::checks::Finding;
@@ -37,10 +37,6 @@ pub struct NodeProblems {
 }
 
 impl NodeProblems {
-    pub fn from_text(text: &[u8]) -> Result<Self, StoredFault> {
-        parse_stored(text, &[VERSION])
-    }
-
     /// Whether this node has stored the problems. A clone of a machine has the file of the original.
     pub fn is_of(&self, cluster: &str, node: NodeId) -> bool {
         self.cluster == cluster && self.node == node

@@ -1,8 +1,8 @@
 //! The rule for problems that keep returning. Hooks, D-Bus and mail all follow it.
 //!
-//! A problem becomes *unstable* when it fails for the fourth time in a row, or when it returns after its second all-clear. Its
-//! all-clear is then held back, and further failures are not announced unless they last. The hold is twice the pause that has just
-//! misled us, so a problem that returns at any regular interval causes only a few events.
+//! A problem becomes *unstable* when it fails for the fourth time in a row, or when it returns after its second all-clear. From then
+//! on, an outage or a recovery is only announced once it has lasted twice as long as the earlier ones. A problem that returns at any
+//! regular interval therefore causes only a few events.
 
 use super::urgency::SETTLING;
 use crate::base::{Millis, Time};
@@ -17,6 +17,8 @@ pub(super) struct Recurrence {
     all_clears: u8,
     /// How long an unstable problem must stay away, in milliseconds. `None` unless it is unstable.
     hold_ms: Option<u32>,
+    /// The longest outage since the problem became unstable.
+    longest_outage: Millis,
 }
 
 impl Recurrence {
@@ -25,6 +27,7 @@ impl Recurrence {
         in_a_row: MAX_IN_A_ROW,
         all_clears: 0,
         hold_ms: Some(QUIET.0),
+        longest_outage: Millis(0),
     };
 
     pub(super) const fn is_unstable(&self) -> bool {
@@ -61,9 +64,24 @@ impl Recurrence {
         }
     }
 
+    /// Records the end of a failure that has lasted `length_ms`.
+    pub(super) fn on_recovery(&mut self, length_ms: u64) {
+        let length = Millis(u32::try_from(length_ms).unwrap_or(u32::MAX));
+        if length >= LONG_OUTAGE {
+            *self = Self::default();
+        } else if self.is_unstable() {
+            self.longest_outage = self.longest_outage.max(length);
+        }
+    }
+
+    /// Returns how long an outage must last to be announced while the problem is unstable.
+    pub(super) fn notable_outage(&self) -> Millis {
+        Millis(self.longest_outage.0.saturating_mul(2)).clamp(STAY, LONG_OUTAGE)
+    }
+
     pub(super) fn on_all_clear(&mut self) {
         self.all_clears = self.all_clears.saturating_add(1).min(MAX_ALL_CLEARS);
-        self.hold_ms = None;
+        (self.hold_ms, self.longest_outage) = (None, Millis(0));
     }
 
     /// Returns when to call [`forget`](Self::forget), given the end of the last failure. `None` if no failure is remembered.
@@ -90,7 +108,7 @@ impl Recurrence {
 const MAX_IN_A_ROW: u8 = 4;
 const MAX_ALL_CLEARS: u8 = 2;
 
-/// How long a return must last to be announced while the problem is unstable, and how long a second failure in a row must stay away.
+/// Longest period of a rapidly flapping link. A change that lasts longer than this is more than one of its flaps.
 pub(super) const STAY: Millis = Millis(120_000);
 
 /// The pause that ends a row of failures. It is shorter than the `wait --safe 300` of the guides.
@@ -100,4 +118,4 @@ const QUIET: Millis = Millis(240_000);
 const MEMORY: Millis = Millis(3 * 3_600_000);
 
 /// An outage of this length is a fault of its own, so its repair needs no proof of stability.
-pub(super) const LONG_OUTAGE: Millis = Millis(3_600_000);
+const LONG_OUTAGE: Millis = Millis(3_600_000);

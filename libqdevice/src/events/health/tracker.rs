@@ -128,9 +128,9 @@ impl Tracker {
         self.level == HealthLevel::Ok && self.troubled_since.is_none()
     }
 
-    /// Whether the open problems describe the present. That is not so while an alarm or the all-clear is about to be announced.
-    pub(in crate::events) fn is_settled(&self, now: Time) -> bool {
-        self.troubled_since.is_none() && !self.current(now).is_empty()
+    /// Whether some problem is present, but has not been announced yet.
+    pub(in crate::events) const fn has_unannounced(&self) -> bool {
+        self.troubled_since.is_some()
     }
 
     /// Returns the open problems that are present or are expected to return, beginning with the worst one.
@@ -215,8 +215,7 @@ impl Tracker {
         present: &[(Problem, Urgency)],
     ) -> Option<Announcement> {
         self.observe(now, present);
-        let is_unannounced = |entry: &Entry| entry.is_present() && !entry.is_open();
-        if self.entries.iter().any(is_unannounced) {
+        if self.entries.iter().any(Entry::is_unannounced) {
             self.troubled_since.get_or_insert(now);
         } else {
             self.troubled_since = None;
@@ -235,6 +234,12 @@ impl Tracker {
         if self.entries.len() >= MAX_ENTRIES {
             self.entries.retain(|one| one.is_present() || one.is_open());
         }
+        // A daemon that restarts can cause other problems for a moment. They get a timer of their own when it is back.
+        let mut unannounced = self.entries.iter().filter(|one| one.is_unannounced());
+        let has_ended = |entry: &Entry| present.iter().all(|(one, _)| one != entry.problem());
+        if unannounced.all(|entry| entry.is_clean_stop() && has_ended(entry)) {
+            self.troubled_since = None;
+        }
         for (problem, _) in present {
             self.entry(now, problem, Recurrence::default());
         }
@@ -242,10 +247,6 @@ impl Tracker {
             let found = present.iter().find(|(one, _)| one == entry.problem());
             if entry.is_present() != found.is_some() {
                 self.changed_at = now;
-            }
-            // The time of a short planned stop must not be held against the problems of the next start.
-            if entry.is_clean_stop() && !entry.is_open() && found.is_none() {
-                self.troubled_since = None;
             }
             entry.observe(now, found.map(|(_, urgency)| *urgency));
             if entry.fails_at(self.grace_until).is_some_and(|at| at <= now) {
@@ -292,7 +293,7 @@ impl Tracker {
         }
         match entry.announced() {
             Some(Course::Lasting | Course::Ended) => None,
-            Some(Course::Unstable) => Some(began_at.after(STAY)),
+            Some(Course::Unstable) => Some(entry.stays_at()),
             None => {
                 let due_at = self.troubled_since?.after(urgency.announced_after());
                 Some(due_at.max(self.grace_until))

@@ -87,9 +87,17 @@ impl Watched {
         self.rejection.is_some()
     }
 
-    /// Returns `None` if this process has not seen any of the missing nodes leave.
+    /// Returns how the last node has left. `None` if this process has not seen any of the missing nodes leave.
+    ///
+    /// A clean stop must not hide that another node has died just before it.
     pub(super) fn last_departure(&self) -> Option<Departure> {
-        self.departed.last().map(|one| one.how)
+        let is_announced = |node| self.tracker.ongoing().any(|one| one.node() == Some(node));
+        let mut silent = self
+            .departed
+            .iter()
+            .filter(|one| one.how == Departure::Silent);
+        let unannounced = silent.find(|one| !is_announced(one.node));
+        unannounced.or(self.departed.last()).map(|one| one.how)
     }
 
     pub(super) fn note(&mut self, now: Time, event: &Event) {
@@ -225,7 +233,7 @@ impl Watched {
         name: &ClusterName,
         contact: Contact<'_>,
     ) -> Event {
-        if contact.report.is_none() {
+        if contact.report.is_none() && announcement.level.new == HealthLevel::Gone {
             // The problems of the nodes may have ended unseen.
             announcement.open.retain(|(problem, _)| !is_hidden(problem));
             announcement.news.retain(|(problem, _)| !is_hidden(problem));

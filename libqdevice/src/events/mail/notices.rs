@@ -102,8 +102,8 @@ impl Notices {
         series.last_at
     }
 
-    pub(super) fn on_delivered(&mut self, mail: u64) {
-        self.unsent.retain(|notice| notice.first_mail > mail);
+    pub(super) fn on_delivered(&mut self, next_mail: u64) {
+        self.unsent.retain(|notice| notice.first_mail == next_mail);
     }
 }
 

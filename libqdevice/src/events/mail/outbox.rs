@@ -203,12 +203,12 @@ impl Outbox {
 
     /// Returns the errand that is due. The caller must pass its result to [`on_delivery`](Self::on_delivery).
     ///
-    /// `wall` is the calendar time of `now`. `troubles` is only called if there is a mail hook.
+    /// `wall` is the calendar time of `now`. `find_troubles` is only called if there is a mail hook.
     pub fn poll<'a>(
         &mut self,
         now: Time,
         wall: Moment,
-        troubles: impl FnOnce() -> Troubles<'a>,
+        find_troubles: impl FnOnce() -> Troubles<'a>,
     ) -> Option<Errand> {
         if self.next_deadline()? > now {
             return None;
@@ -218,12 +218,11 @@ impl Outbox {
             self.sending = Some(Vec::new());
             return Some(Errand::FindHook);
         }
-        let troubles = troubles();
-        let troubled = troubles.trackers.iter();
-        let troubled: Troubled<'_> = troubled.map(|one| (key(one.0), *one)).collect();
+        let Troubles { trackers, describe } = find_troubles();
+        let troubled: Troubled<'_> = trackers.iter().map(|one| (key(one.0), *one)).collect();
         self.update_topics(now, &troubled);
         let mail = self.write(now, &troubled, &|name, tracker| {
-            Record::new(self.source, 0, wall.0, (troubles.describe)(name, tracker))
+            Record::new(self.source, 0, wall.0, describe(name, tracker))
         });
         let topics = &mut self.contents.topics;
         topics.retain(|_, topic| topic.is_unfinished());
@@ -231,7 +230,7 @@ impl Outbox {
         self.wake_at = is_waiting.then(|| now.after(LOOK_AGAIN));
         let (mail, listed) = mail?;
         self.sending = Some(listed);
-        self.contents.next_mail = self.contents.next_mail.saturating_add(1);
+        self.contents.next_mail = self.contents.next_mail.wrapping_add(1);
         Some(Errand::Send(mail))
     }
 
@@ -260,15 +259,22 @@ impl Outbox {
         for (name, topic) in &self.contents.topics {
             let trouble = troubled.get(name);
             let tracker = trouble.map(|(_, tracker)| *tracker);
+            let open = tracker.map_or_else(Vec::new, |it| it.current_problems(now));
+            // A mail waits for an alarm that is about to be announced, except on a node that may be fenced in the meantime.
+            let is_settled = has_looked && !tracker.is_some_and(Tracker::has_unannounced);
+            let lacks_quorum = open
+                .iter()
+                .any(|(problem, _)| *problem == Problem::NoQuorum);
+            let is_ready = !open.is_empty() && (is_settled || lacks_quorum && topic.is_fresh(now));
             let state: Box<dyn Fn() -> Message> = match (topic.latest(now, tracker), trouble) {
                 (Some(latest), _) => Box::new(|| latest.clone()),
-                (None, Some((name, tracker))) if has_looked && tracker.is_settled(now) => {
+                (None, Some((name, tracker))) if is_ready => {
                     Box::new(move || Message::new(clock, &describe(name, tracker)))
                 }
                 (None, _) => continue,
             };
             clusters.push(Cluster {
-                open: tracker.map_or_else(Vec::new, |it| it.current_problems(now)),
+                open,
                 has_news: topic.has_news(now, tracker),
                 name,
                 topic,
@@ -321,12 +327,12 @@ impl Outbox {
     }
 
     fn on_accepted(&mut self, now: Time, listed: Vec<Listed>) {
-        let (clock, mail) = (self.clock(now), self.contents.next_mail - 1);
+        let (clock, next_mail) = (self.clock(now), self.contents.next_mail);
         for (name, open) in listed {
             let topic = self.contents.topics.entry(name).or_default();
-            topic.on_delivered(clock, mail, open);
+            topic.on_delivered(clock, next_mail, open);
         }
-        self.contents.notices.on_delivered(mail);
+        self.contents.notices.on_delivered(next_mail);
         self.is_changed = true;
     }
 

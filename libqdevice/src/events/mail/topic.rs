@@ -5,6 +5,7 @@ use crate::base::{Millis, Time};
 use crate::events::health::{Course, Tracker};
 use crate::report::Problem;
 use serde::{Deserialize, Serialize};
+use std::mem::take;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Topic {
@@ -49,12 +50,17 @@ impl Topic {
         (self.latest, self.noted_at) = (Some(message), Some(now));
     }
 
+    /// Whether the last event has only just happened.
+    pub(super) fn is_fresh(&self, now: Time) -> bool {
+        self.noted_at.is_some_and(|at| now < at.after(FRESH))
+    }
+
     /// Returns the last event, if it still describes the present. `tracker` is `None` if the cluster has no problem.
     pub(super) fn latest(&self, now: Time, tracker: Option<&Tracker>) -> Option<&Message> {
         let latest = self.latest.as_ref()?;
         let is_current = |tracker: &Tracker| {
-            let is_recent = |at: Time| tracker.steady_since() <= at && now < at.after(FRESH);
-            latest.headline.is_some() && self.noted_at.is_some_and(is_recent)
+            let is_steady = Some(tracker.steady_since()) <= self.noted_at;
+            latest.headline.is_some() && self.is_fresh(now) && is_steady
         };
         tracker.is_none_or(is_current).then_some(latest)
     }
@@ -86,20 +92,29 @@ impl Topic {
         self.mailed.retain(|(problem, _)| tracker.is_open(problem));
     }
 
-    /// Handles the delivery of the mail with this number, which has listed the `open` problems.
-    pub(super) fn on_delivered(&mut self, now: u64, mail: u64, open: Vec<(Problem, Course)>) {
-        let had_news = open != self.mailed || self.unsent.iter().any(|(first, _)| *first <= mail);
+    /// Handles the delivery of a mail that has listed the `open` problems. News for `next_mail` has arrived while it was on its way.
+    pub(super) fn on_delivered(&mut self, now: u64, next_mail: u64, open: Vec<(Problem, Course)>) {
+        let had_news =
+            open != self.mailed || self.unsent.iter().any(|(mail, _)| *mail != next_mail);
         let pause = if had_news { DAY } else { WEEK };
-        self.unsent.retain(|(first, _)| *first > mail);
+        self.unsent.retain(|(mail, _)| *mail == next_mail);
         self.remind_at = (!open.is_empty()).then_some(now + pause);
         self.mailed = open;
-        // An all-clear that has arrived in the meantime is still needed.
-        self.latest.take_if(|latest| latest.headline.is_some());
+        // A delivered alarm is not needed again, because a reminder gets a new text.
+        let is_delivered = self.unsent.is_empty();
+        self.latest
+            .take_if(|latest| is_delivered && latest.headline.is_some());
     }
 
     /// Drops the news, because mail is switched off. Returns whether there was any.
+    ///
+    /// The last mail is then outdated, so the problems that are open when mail is switched on again are mailed.
     pub(super) fn silence(&mut self) -> bool {
-        self.unsent.drain(..).next().is_some()
+        let had_news = !take(&mut self.unsent).is_empty();
+        if had_news {
+            self.mailed.clear();
+        }
+        had_news
     }
 }
 

@@ -3,7 +3,8 @@
 //! `HEALTH_SEEDS=FIRST..END` selects other seeds.
 
 use super::mailbox::records;
-use super::world::{ARBITER, N1, N2, RING, World};
+use super::sight::{ARBITER, N1, N2, RING};
+use super::world::World;
 use crate::base::SplitMix64;
 use crate::events::Delivery;
 
@@ -104,7 +105,7 @@ fn check_last_events(world: &World, seed: u64) {
     }
 }
 
-/// Waits for as long as the last events have said that their all-clears will take.
+/// Waits for as long as the last events have said that their all-clears will take, and for the hour that an outage may need.
 fn wait_for_held_all_clears(world: &mut World) {
     let minutes = |host| {
         let (_, rest) = last_event(world, host)
@@ -113,7 +114,7 @@ fn wait_for_held_all_clears(world: &mut World) {
         rest.split(' ').next()?.parse::<u64>().ok()
     };
     let longest = [N1, N2, ARBITER].map(minutes).into_iter().max().flatten();
-    world.run(longest.map_or(0, |minutes| 60 * (minutes + 1)));
+    world.run(longest.map_or(0, |minutes| 60 * (minutes.max(60) + 1)));
 }
 
 #[test]

@@ -1,9 +1,8 @@
 //! The mails of n1, n2 and the arbiter, judged by the codes in their JSON.
 
 use super::mailbox::{Mailbox, no_troubles, records};
-use super::world::{
-    APPEARED, ARBITER, HEALTHY_CLUSTER, N1, N2, RING, World, node_report, of_cluster, troubles,
-};
+use super::sight::{ARBITER, N1, N2, RING};
+use super::world::{APPEARED, HEALTHY_CLUSTER, World, node_report, of_cluster, troubles};
 use crate::base::{ClusterName, NodeId, NodeName, Time};
 use crate::events::{ClusterHealth, Delivery, Event, EventKind, NodeHealth, Record, Source};
 use crate::report::{ConfiguredNode, ConnectionState};
@@ -425,6 +424,43 @@ fn better_level_ends_silence_about_quorum() {
 }
 
 #[test]
+fn each_longer_outage_is_mailed_during_a_hold() {
+    let mut world = World::healthy();
+    for down in [35, 35, 150] {
+        world.flap(&[N2], down, 260);
+    }
+    world.mails();
+    world.flap(&[N2], 150, 260);
+    assert_eq!(world.mails(), NONE);
+    world.flap(&[N2], 330, 0);
+    assert_eq!(world.mails()[N2], "degraded arbiter-lost");
+}
+
+#[test]
+fn clean_stop_does_not_hide_a_death() {
+    let mut world = World::healthy();
+    world.is_off[N1] = true;
+    world.run(15);
+    world.shut_down(N2);
+    world.run(45);
+    assert_eq!(world.mails()[ARBITER], "gone cluster-lost");
+}
+
+#[test]
+fn return_during_a_silence_is_mailed_afterwards() {
+    let mut world = World::healthy();
+    world.flap(&[N2], 60, 0);
+    world.mails();
+    set_servers(&mut world, Delivery::Disabled);
+    world.run(60);
+    world.flap(&[N2], 60, 0);
+    world.is_cut[N2] = true;
+    set_servers(&mut world, Delivery::Accepted);
+    world.run(60);
+    assert_eq!(world.mails()[N2], "degraded arbiter-lost");
+}
+
+#[test]
 fn fencing_loop_is_mailed_only_at_first() {
     let mut world = World::healthy();
     for _ in 0..20 {
@@ -539,6 +575,7 @@ fn times_in_a_damaged_file_cause_no_busy_loop() {
         let mut stored: Value = serde_json::from_slice(file).unwrap();
         stored["outbox"]["saved_at"] = json!(time);
         stored["outbox"]["topics"]["K"]["remind_at"] = json!(time);
+        stored["outbox"]["next_mail"] = json!(time);
         *file = serde_json::to_vec(&stored).unwrap();
         world.start(ARBITER);
         world.run(600);

@@ -1,10 +1,12 @@
 //! Lost clusters, and the limits of what the daemons remember.
 
 use super::super::clusters::MAX_KNOWN;
-use super::world::{APPEARED, ARBITER, HEALTHY_CLUSTER, N1, N2, World, node_report};
+use super::sight::{ARBITER, N1, N2};
+use super::world::{APPEARED, HEALTHY_CLUSTER, World, node_report};
 use crate::base::{ClusterName, NodeId, Time};
 use crate::events::{
-    ClusterHealth, Event, EventKind, KnownClusters, NodeHealth, NodeProblems, UnknownCluster,
+    ClusterHealth, Event, EventKind, KnownClusters, NodeHealth, NodeProblems, StoredAlarms,
+    UnknownCluster,
 };
 use crate::report::{ClusterReport, ConfiguredNode, Moment};
 
@@ -93,7 +95,9 @@ fn number_and_names_of_lost_clusters_are_limited() {
     assert_eq!(change(&mut health, 5, &names, None), names.len());
     assert!(health.lost_names().count() <= MAX_KNOWN);
     assert_eq!(health.forget(&long), Err(UnknownCluster));
-    let known = KnownClusters::from_text(&stored(&health)).unwrap();
+    let known = StoredAlarms::<KnownClusters>::from_text(&stored(&health))
+        .unwrap()
+        .problems;
     let restored = ClusterHealth::restored(Time::default(), Moment(0), known);
     assert!(restored.lost_names().eq(health.lost_names()));
     assert!(restored.lost_names().any(|name| *name == binary));
@@ -118,7 +122,11 @@ fn node_ignores_the_file_of_another_node() {
         "open": {"level": "inquorate", "problems": [["no-quorum", "lasting"], [{"node-missing": 2}, "lasting"]]}}"#;
     for (node, sends_all_clear) in [(N1, true), (N2, false)] {
         let (mut health, report) = (NodeHealth::default(), node_report(node));
-        health.restore(NodeProblems::from_text(text).unwrap());
+        health.restore(
+            StoredAlarms::<NodeProblems>::from_text(text)
+                .unwrap()
+                .problems,
+        );
         health.update(Time::default(), &report);
         let event = health.update(Time::from_millis(10_000), &report);
         assert_eq!(event.is_some(), sends_all_clear);

@@ -1,6 +1,7 @@
 //! The events of n1, n2 and the arbiter in common situations.
 
-use super::world::{ARBITER, N1, N2, RING, World, node_report};
+use super::sight::{ARBITER, N1, N2, RING};
+use super::world::{World, node_report};
 use crate::base::{NodeId, NodeState, Time, Vote};
 use crate::events::NodeHealth;
 use crate::report::{ConfiguredNode, ConnectionState, DeviceReport, QuorumNode};

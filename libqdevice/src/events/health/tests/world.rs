@@ -3,23 +3,15 @@
 //! As in the daemons, health is only updated after a change and at its own deadlines. Stored problems pass through their text.
 
 use super::mailbox::{Mailbox, wall};
+use super::sight::{ARBITER, IDS, N1, N2, RING, Sight};
 use super::truth::is_true;
-use crate::base::{Algorithm, ClusterName, NodeId, NodeName, Protection, TieBreaker, Time, Vote};
+use crate::base::{Algorithm, ClusterName, NodeName, Protection, TieBreaker, Time, Vote};
 use crate::client::{LinkFault, Notice, Reason};
 use crate::events::{ClusterHealth, Event, EventKind, NodeHealth, Source, Troubles};
 use crate::report::{ApartNode, ClusterReport, ConnectionState, Counts, DeviceReport, Moment};
 use serde_json::{Value, from_value, json};
 use std::mem::{replace, take};
 use std::sync::LazyLock;
-
-pub(super) const N1: usize = 0;
-pub(super) const N2: usize = 1;
-pub(super) const ARBITER: usize = 2;
-
-/// Indexes of links. [`N1`] and [`N2`] are those from a node to the arbiter.
-pub(super) const RING: usize = 2;
-
-const IDS: [NodeId; 2] = [NodeId(1), NodeId(2)];
 
 pub(super) struct World {
     second: u64,
@@ -47,27 +39,6 @@ pub(super) struct World {
 struct Node {
     health: NodeHealth,
     last: Option<(Sight, DeviceReport)>,
-}
-
-/// The state of the cluster as one node sees it.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Sight {
-    pub(super) links: [bool; 3],
-    pub(super) has_vote: bool,
-}
-
-impl Sight {
-    pub(super) fn is_quorate(self) -> bool {
-        self.has_vote || self.links[RING]
-    }
-
-    fn membership(self, node: usize) -> Vec<NodeId> {
-        if self.links[RING] {
-            IDS.to_vec()
-        } else {
-            vec![IDS[node]]
-        }
-    }
 }
 
 impl World {

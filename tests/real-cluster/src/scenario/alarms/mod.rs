@@ -43,7 +43,7 @@ pub(super) fn scenarios() -> Vec<Scenario> {
         ),
         scenario(
             "alarms-reboots",
-            "node 1 and then the arbiter are rebooted four times each, and the arbiter then dies",
+            "the arbiter and node 1 are rebooted in turn, four times each, and the arbiter then dies",
             operation::reboots,
         )
         .by_name_only(),

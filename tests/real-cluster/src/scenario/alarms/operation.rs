@@ -96,7 +96,7 @@ pub(super) fn shutdown(site: &mut Site<'_>) -> Result<()> {
 }
 
 pub(super) fn reboots(site: &mut Site<'_>) -> Result<()> {
-    for place in [[N1; 4], [ARBITER; 4]].concat() {
+    for place in [ARBITER, N1].repeat(4) {
         site.shut_down(place)?;
         pause(15)?;
         site.start(place)?;
