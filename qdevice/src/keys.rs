@@ -3,7 +3,8 @@
 use chrono::Utc;
 use libqdevice::base::{ClusterName, TlsSupport};
 use libqdevice::certs::{
-    CertError, Credential, Identity, Role, Side, certified_names, enrol_command, with_database,
+    Anchors, CertError, Credential, Identity, Role, Side, certified_names, enrol_command,
+    with_database,
 };
 use libqdevice::client::{ClientConfig, QdeviceSettings};
 use libqdevice::events::Event;
@@ -77,7 +78,8 @@ impl KeySource {
         };
         let anchors = identity
             .anchors
-            .iter()
+            .in_use()
+            .into_iter()
             .map(|anchor| Lifetime::of(anchor, Role::Authority, Side::Node));
         let certificate = own.as_ref().map(|own| &own.certificate);
         let lifetime = certificate.map(|own| Lifetime::of(own, Role::Cluster, Side::Node));
@@ -114,7 +116,7 @@ impl KeySource {
             with_remedy(error, Side::Node, &self.dir)
         );
         let value = NodeKeys {
-            connector: Connector::new(None, &[], &self.server_name)?,
+            connector: Connector::new(None, &Anchors::default(), &self.server_name)?,
             certificates: Vec::new(),
         };
         let lifetimes = Vec::new();

@@ -616,7 +616,7 @@ mod tests {
         let authority = Authority::new(key(), now).unwrap();
         let key = key();
         let certificate = authority.certify_server(&key, now).unwrap();
-        let anchors = [authority.certificate().to_owned()];
+        let anchors = libqdevice::certs::Anchors::of(authority.certificate());
         let list = DenyList::default();
         let own = Credential { certificate, key };
         (

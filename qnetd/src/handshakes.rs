@@ -147,7 +147,7 @@ mod tests {
         let authority = Authority::new(key(), chrono::Utc::now()).unwrap();
         let key = key();
         let certificate = authority.certify_server(&key, chrono::Utc::now()).unwrap();
-        let anchors = [authority.certificate().to_owned()];
+        let anchors = libqdevice::certs::Anchors::of(authority.certificate());
         let list = DenyList::default();
         let own = Credential { certificate, key };
         Acceptor::new(&own, &anchors, list, ClientCertificate::NotAsked).unwrap()

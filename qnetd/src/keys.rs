@@ -59,14 +59,21 @@ impl KeySource {
         let denied = self.deny_list()?;
         let own = identity.own?;
         warn_without_trust(identity.anchor_source, &self.dir);
-        let issuer = identity
-            .anchors
-            .iter()
-            .find(|anchor| issued_by(&own.certificate, anchor));
+        if identity.anchors.is_empty() && self.ask == ClientCertificate::Required {
+            return Err(CertError::NoClientAnchor {
+                dir: self.dir.clone(),
+            });
+        }
+        let issuer = identity.anchors.own_issuers().first();
+        let is_self_signed = issued_by(&own.certificate, &own.certificate);
+        let issuer = issuer
+            .map(|issuer| &issuer.certificate)
+            .or(is_self_signed.then_some(&own.certificate));
         let server_identity = issuer.and_then(|issuer| key_number(issuer).ok());
         let anchors = identity
             .anchors
-            .iter()
+            .in_use()
+            .into_iter()
             .map(|anchor| Lifetime::of(anchor, Role::Authority, Side::Server));
         let lifetime = Lifetime::of(&own.certificate, Role::Server, Side::Server);
         let lifetimes: Vec<_> = anchors.chain([lifetime]).collect();

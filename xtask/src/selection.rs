@@ -48,6 +48,7 @@ const SLOW: &[&str] = &[
     "interop::",
     "killed::",
     "many_joins::",
+    "matrix::",
     "quick_start::",
     "renewal::scripts_",
     "saved_files::",

@@ -1,6 +1,6 @@
 use super::certificate::{Description, issued_by};
 use super::error::CertError;
-use super::key::{Key, is_strong, kind_of};
+use super::key::Key;
 use super::names::{AUTHORITY_NAME, SERVER_NAME};
 use super::profile::Profile;
 use super::request::{Request, certified_name, subject};
@@ -107,6 +107,19 @@ impl Authority {
         build().map_err(CertError::openssl("creating the arbiter's certificate"))
     }
 
+    /// Issues the server's certificate for a new key, with the subject of the certificate `old`.
+    pub fn rekey_server(
+        self,
+        old: &X509Ref,
+        key: &Key,
+        now: DateTime<Utc>,
+    ) -> Result<X509, CertError> {
+        let authority = self.replacing(old)?;
+        let name = old.subject_name();
+        let build = || authority.certify(Profile::Server, name, &*public_half(key)?, now);
+        build().map_err(CertError::openssl("creating the arbiter's certificate"))
+    }
+
     /// Issues the certificate that a cluster has requested.
     pub fn certify_cluster(
         &self,
@@ -139,7 +152,8 @@ impl Authority {
         let public = certificate
             .public_key()
             .map_err(CertError::openssl("reading the certificate's key"))?;
-        if !kind_of(&public).is_some_and(is_strong) {
+        // This is the strength of RSA with 2048 bits.
+        if public.security_bits() < 112 {
             return Err(CertError::Request(
                 "its key is too weak; create a new request",
             ));

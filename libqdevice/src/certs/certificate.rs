@@ -14,6 +14,7 @@ use openssl::x509::verify::{X509VerifyFlags, X509VerifyParam};
 use openssl::x509::{
     X509, X509NameRef, X509PurposeId, X509Ref, X509StoreContext, X509VerifyResult,
 };
+use std::ffi::c_int;
 
 /// Parses the first certificate of a file in DER, PEM or PKCS#7 format. A PEM file may contain any other text.
 pub fn parse_certificate(bytes: &[u8]) -> Result<X509, CertError> {
@@ -27,10 +28,7 @@ pub fn parse_certificate(bytes: &[u8]) -> Result<X509, CertError> {
 pub fn parse_authority(bytes: &[u8]) -> Result<X509, CertError> {
     let first = parse_certificate(bytes)?;
     let is_authority = |certificate: &X509| {
-        issued_by(certificate, certificate)
-            || certificate
-                .to_text()
-                .is_ok_and(|text| String::from_utf8_lossy(&text).contains("CA:TRUE"))
+        issued_by(certificate, certificate) || basic_constraints(certificate) == Some(true)
     };
     saved_file::certificates(bytes)
         .into_iter()
@@ -41,11 +39,20 @@ pub fn parse_authority(bytes: &[u8]) -> Result<X509, CertError> {
         })
 }
 
+/// Returns whether the extension basicConstraints declares a CA. `None` if the certificate lacks the extension.
+pub(super) fn basic_constraints(certificate: &X509Ref) -> Option<bool> {
+    // The `openssl` crate has no function for this extension.
+    let text = certificate.to_text().ok()?;
+    let text = String::from_utf8_lossy(&text);
+    let mut lines = text.lines().map(str::trim);
+    lines.find(|line| line.starts_with("X509v3 Basic Constraints:"))?;
+    Some(lines.next()?.starts_with("CA:TRUE"))
+}
+
 /// Returns the names a certificate is valid for: its DNS names, or its last common name if it has
 /// none.
 ///
-/// Skips a common name whose raw bytes differ from its decoded text. An administrator would see one
-/// name, and the programs would compare another. [NSS lib/certdb, `CERT_VerifyCertName`]
+/// The common name is converted to UTF-8, and skipped if that fails. [NSS lib/certdb, `CERT_VerifyCertName`]
 #[must_use]
 pub fn certified_names(certificate: &X509Ref) -> Vec<Vec<u8>> {
     let hosts: Vec<Vec<u8>> = certificate
@@ -64,18 +71,17 @@ pub fn certified_names(certificate: &X509Ref) -> Vec<Vec<u8>> {
     else {
         return Vec::new();
     };
-    let raw = entry.data().as_slice();
-    match entry.data().to_string() {
-        Ok(text) if text.as_bytes() == raw => vec![raw.to_vec()],
-        Ok(_) | Err(_) => Vec::new(),
-    }
+    Vec::from_iter(entry.data().to_string().ok().map(String::into_bytes))
 }
 
-/// Returns whether `authority` has signed `certificate`.
+/// Returns whether `authority` has signed `certificate`, even if its key usage does not allow that.
 #[must_use]
 pub fn issued_by(certificate: &X509Ref, authority: &X509Ref) -> bool {
+    // [OpenSSL `x509_vfy.h`]
+    const MAY_NOT_SIGN: c_int = 32;
     let signed = || -> Result<bool, ErrorStack> { certificate.verify(&*authority.public_key()?) };
-    authority.issued(certificate) == X509VerifyResult::OK && signed().unwrap_or(false)
+    let result = authority.issued(certificate);
+    (result == X509VerifyResult::OK || result.as_raw() == MAY_NOT_SIGN) && signed().unwrap_or(false)
 }
 
 /// Encodes a certificate as DER, the format in which the programs exchange it.
@@ -199,7 +205,8 @@ pub fn shown_name(name: &X509NameRef) -> String {
     let mut parts = Vec::new();
     for entry in name.entries() {
         let kind = entry.object().nid().short_name().unwrap_or("?");
-        let text = String::from_utf8_lossy(entry.data().as_slice()).into_owned();
+        let raw = |_| String::from_utf8_lossy(entry.data().as_slice()).into_owned();
+        let text = entry.data().to_string().unwrap_or_else(raw);
         parts.push(format!("{kind}={}", text.escape_debug()));
     }
     parts.join(",")
@@ -213,18 +220,24 @@ fn moment(time: &Asn1TimeRef) -> Result<DateTime<Utc>, ErrorStack> {
 
 /// Returns the reason why a peer would reject the certificate. `None` if the peer would accept it.
 ///
-/// The peer trusts only `authorities`, which need not be self-signed. `side` is the owner of the
+/// The peer trusts only `authorities`, one of which must have issued the certificate. `side` is the owner of the
 /// certificate: the server or a node. Dates are not checked.
 pub fn chain_fault(
     certificate: &X509Ref,
     authorities: &[X509],
     side: Side,
 ) -> Result<Option<&'static str>, CertError> {
+    if !authorities.iter().any(|one| issued_by(certificate, one)) {
+        return Ok(Some("it is not signed by the CA"));
+    }
+    usage_fault(certificate, side)
+}
+
+/// Returns the reason why the extensions of a certificate do not allow its use on `side`, if there is one.
+pub fn usage_fault(certificate: &X509Ref, side: Side) -> Result<Option<&'static str>, CertError> {
     let verify = || -> Result<X509VerifyResult, ErrorStack> {
         let mut store = X509StoreBuilder::new()?;
-        for authority in authorities {
-            store.add_cert(authority.clone())?;
-        }
+        store.add_cert(certificate.to_owned())?;
         let mut rules = X509VerifyParam::new()?;
         rules.set_flags(X509VerifyFlags::PARTIAL_CHAIN | X509VerifyFlags::NO_CHECK_TIME)?;
         rules.set_purpose(match side {
@@ -338,10 +351,11 @@ mod tests {
     }
 
     #[test]
-    fn skips_ambiguous_names_and_keeps_nul() {
+    fn decodes_names_and_keeps_nul() {
         // In this encoding the two bytes are one character.
         let wide = named(&[(b"ab", Asn1Type::BMPSTRING)], &[]);
-        assert_eq!(certified_names(&wide), [[0u8; 0]; 0]);
+        assert_eq!(certified_names(&wide), ["\u{6162}".as_bytes()]);
+        assert_eq!(shown_name(wide.subject_name()), "CN=\u{6162}");
         let cut = named(&[(b"K\0evil", Asn1Type::UTF8STRING)], &[]);
         assert_eq!(certified_names(&cut), [b"K\0evil"]);
     }

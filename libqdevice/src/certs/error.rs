@@ -1,5 +1,5 @@
-use super::names::{NameFault, Side};
-use super::renewal::{enrol_command, new_authority_command};
+use super::names::{AUTHORITY_NICKNAME, NameFault, Side};
+use super::renewal::{Role, enrol_command, new_authority_command, renewal_command};
 use crate::base::{StoredFault, shell_word};
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -45,6 +45,8 @@ pub enum CertError {
     NoKey { dir: PathBuf, nickname: String },
     #[error("the database in {} has no trusted certificate authority", dir.display())]
     NoAnchor { dir: PathBuf },
+    #[error("the database in {} does not trust any CA to issue the certificates of nodes", dir.display())]
+    NoClientAnchor { dir: PathBuf },
     /// The input is not a valid certificate, request or bundle.
     #[error("this is {}not {wanted}", found.map_or_else(String::new, |found| format!("{found}, ")))]
     Unreadable {
@@ -125,16 +127,20 @@ impl CertError {
                 Some(enrol_command("CLUSTER", "SERVER"))
             }
             (
-                Self::NoCertificate { dir, .. }
-                | Self::NoKey { dir, .. }
-                | Self::NoAnchor { dir }
-                | Self::NicknameTaken { dir, .. },
+                Self::NoCertificate { nickname, .. } | Self::NoKey { nickname, .. },
                 Side::Server,
-            ) => Some(new_authority_command(dir)),
+            ) if nickname != AUTHORITY_NICKNAME => {
+                Some(renewal_command(Role::Server, side, ""))
+            }
+            (Self::NoClientAnchor { .. }, _) => Some("corosync-qnetd-certutil --check".to_owned()),
+            (Self::NoAnchor { dir }, Side::Server) => Some(new_authority_command(dir)),
             (
                 Self::NoLibrary { .. }
                 | Self::Interrupted { .. }
                 | Self::Exists { .. }
+| Self::NoCertificate { .. }
+| Self::NoKey { .. }
+| Self::NicknameTaken { .. }
                 | Self::File { .. }
                 | Self::Closed { .. }
                 | Self::Busy { .. }

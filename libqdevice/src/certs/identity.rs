@@ -1,3 +1,4 @@
+use super::anchors::{AnchorSource, Anchors};
 use super::error::CertError;
 use super::key::Key;
 use super::names::{AUTHORITY_NICKNAME, Side};
@@ -14,8 +15,8 @@ use std::path::Path;
 pub struct Identity {
     /// The daemon's certificate and key, or the reason why there are none. A node can connect without them.
     pub own: Result<Credential, CertError>,
-    /// Trusted CAs for the peers' certificates; never empty.
-    pub anchors: Vec<X509>,
+    /// Trusted CAs for the peers' certificates; empty only on a server that has a certificate of its own.
+    pub anchors: Anchors,
     /// How the trusted CAs were found.
     pub anchor_source: AnchorSource,
 }
@@ -29,18 +30,6 @@ pub struct Credential {
     pub key: Key,
 }
 
-/// How the trusted CAs were found.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum AnchorSource {
-    /// The database marks the CAs as trusted.
-    Trust,
-    /// The CAs were found by nickname, because no certificate is marked as trusted.
-    ///
-    /// The daemon then logs a warning: a newer NSS version may have stored the trust flags in
-    /// another format.
-    Nickname,
-}
-
 impl Identity {
     /// Reads the identity of a daemon from the database in `dir`. `side` says whether the daemon is the server or runs
     /// on a node.
@@ -51,10 +40,25 @@ impl Identity {
         now: DateTime<Utc>,
     ) -> Result<Self, CertError> {
         let database = Database::open(dir, Access::Read)?;
-        let stored = database.certificates()?;
-        let (anchors, anchor_source) = anchors(&database, &stored, side)?;
+        let peers = match side {
+            Side::Server => Side::Node,
+            Side::Node => Side::Server,
+        };
+        let mut stored = Vec::new();
+        for one in database.certificates()? {
+            let trust = database.trust(&one.certificate, peers)?;
+            stored.push((one, trust));
+        }
+        let own = credential(&database, &stored, nickname, now);
+        let certificate = own.as_ref().ok().map(|own| &*own.certificate);
+        let (anchors, anchor_source) = Anchors::select(&stored, certificate, side);
+        // A server that asks for no client certificates needs no CA.
+        if anchors.is_empty() && (side == Side::Node || own.is_err()) {
+            let dir = dir.to_owned();
+            return Err(CertError::NoAnchor { dir });
+        }
         Ok(Self {
-            own: credential(&database, &stored, nickname, &anchors, now),
+            own,
             anchors,
             anchor_source,
         })
@@ -67,22 +71,21 @@ impl Identity {
 /// is preferred.
 fn credential(
     database: &Database,
-    stored: &[Stored],
+    stored: &[(Stored, Trust)],
     nickname: &str,
-    anchors: &[X509],
     now: DateTime<Utc>,
 ) -> Result<Credential, CertError> {
     let mut certificates: Vec<X509> = stored
         .iter()
-        .filter(|stored| stored.nickname == nickname)
-        .map(|stored| stored.certificate.clone())
+        .filter(|(stored, _)| stored.nickname == nickname)
+        .map(|(stored, _)| stored.certificate.clone())
         .collect();
     if certificates.is_empty() {
         let missing = || CertError::NoCertificate {
             dir: database.dir().to_owned(),
             nickname: nickname.to_owned(),
         };
-        certificates = only_credential(database, stored, anchors)?.ok_or_else(missing)?;
+        certificates = only_credential(database, stored)?.ok_or_else(missing)?;
     }
     let now = Asn1Time::from_str_x509(&now.format("%Y%m%d%H%M%SZ").to_string())
         .map_err(CertError::openssl("reading the time"))?;
@@ -103,19 +106,18 @@ fn credential(
 /// A PKCS#12 file from another program may contain any nickname, and NSS keeps it.
 fn only_credential(
     database: &Database,
-    stored: &[Stored],
-    anchors: &[X509],
+    stored: &[(Stored, Trust)],
 ) -> Result<Option<Vec<X509>>, CertError> {
     let (mut nicknames, mut certificates) = (BTreeSet::new(), Vec::new());
-    for Stored {
-        nickname,
-        certificate,
-    } in stored
-    {
+    for (one, trust) in stored {
+        let Stored {
+            nickname,
+            certificate,
+        } = one;
         let public = certificate
             .public_key()
             .map_err(CertError::openssl("reading the certificate's key"))?;
-        let is_anchor = anchors.iter().any(|anchor| **anchor == **certificate);
+        let is_anchor = *trust == Trust::Anchor || nickname == AUTHORITY_NICKNAME;
         if !is_anchor && database.has_private_key(&public)? {
             nicknames.insert(nickname);
             certificates.push(certificate.clone());
@@ -138,36 +140,6 @@ fn compare(a: &X509Ref, b: &X509Ref, now: &Asn1TimeRef) -> Ordering {
     valid(b)
         .cmp(&valid(a))
         .then_with(|| newer().unwrap_or(Ordering::Equal))
-}
-
-fn anchors(
-    database: &Database,
-    stored: &[Stored],
-    side: Side,
-) -> Result<(Vec<X509>, AnchorSource), CertError> {
-    let peers = match side {
-        Side::Server => Side::Node,
-        Side::Node => Side::Server,
-    };
-    let (mut trusted, mut named) = (Vec::new(), Vec::new());
-    for stored in stored {
-        match database.trust(&stored.certificate, peers)? {
-            Trust::Anchor => trusted.push(stored.certificate.clone()),
-            Trust::Unstated if stored.nickname == AUTHORITY_NICKNAME => {
-                named.push(stored.certificate.clone());
-            }
-            Trust::Unstated | Trust::Distrusted => {}
-        }
-    }
-    if !trusted.is_empty() {
-        Ok((trusted, AnchorSource::Trust))
-    } else if !named.is_empty() {
-        Ok((named, AnchorSource::Nickname))
-    } else {
-        Err(CertError::NoAnchor {
-            dir: database.dir().to_owned(),
-        })
-    }
 }
 
 #[cfg(test)]

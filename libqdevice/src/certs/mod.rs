@@ -6,6 +6,7 @@
 //! - [`LockedDir`] changes a database atomically: readers see either the old or the new content.
 //! - [`Identity`] is the certificate, key and trusted CAs of a daemon.
 
+mod anchors;
 mod authority;
 mod bundle;
 mod certificate;
@@ -28,15 +29,18 @@ mod saved_file;
 mod scratch;
 mod twin;
 
+#[cfg(feature = "tls")]
+pub(crate) use anchors::Standing;
+pub use anchors::{AnchorSource, Anchors};
 pub use authority::Authority;
 pub use bundle::Bundle;
 pub use certificate::{
     Description, Phase, certificate_der, certified_names, chain_fault, fingerprint, issued_by,
-    key_number, parse_authority, parse_certificate, shown_name, text_and_pem,
+    key_number, parse_authority, parse_certificate, shown_name, text_and_pem, usage_fault,
 };
 pub use deny_list::{DenyList, read_deny_list};
 pub use error::{CertError, DenyFault};
-pub use identity::{AnchorSource, Credential, Identity};
+pub use identity::{Credential, Identity};
 pub use join_token::{JoinToken, TokenKey, host_text, parse_address, parse_host};
 pub use key::{Key, KeyKind, generate_key, is_strong, kind_of, random};
 pub use locked_dir::{FileOwner, LockedDir, Staging};

@@ -103,7 +103,7 @@ fn extent(der: &[u8]) -> Option<(usize, usize)> {
 }
 
 /// Encodes a value that consists of `parts`.
-fn der(tag: u8, parts: &[&[u8]]) -> Der {
+pub(super) fn der(tag: u8, parts: &[&[u8]]) -> Der {
     let length = parts.iter().map(|part| part.len()).sum::<usize>();
     let digits: Vec<u8> = length
         .to_be_bytes()

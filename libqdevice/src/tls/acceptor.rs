@@ -4,9 +4,11 @@ use super::lifetime::Lifetime;
 use super::peer_check::{Dates, PeerCheck};
 use super::transport::{Encrypted, PrefixedStream, Transport};
 use crate::base::Fingerprint;
-use crate::certs::{CertError, Credential, DenyList, Role, Side, certified_names, fingerprint};
+use crate::certs::{
+    Anchors, CertError, Credential, DenyList, Role, Side, certified_names, fingerprint,
+};
 use openssl::ssl::{Ssl, SslContext, SslMethod, SslVerifyMode};
-use openssl::x509::{X509, X509Ref};
+use openssl::x509::X509Ref;
 use std::fmt;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -16,6 +18,7 @@ use tokio_openssl::SslStream;
 #[derive(Clone)]
 pub struct Acceptor {
     context: SslContext,
+    anchors: Arc<Anchors>,
     ask: ClientCertificate,
     denied: Arc<DenyList>,
 }
@@ -44,7 +47,7 @@ impl Acceptor {
     /// It accepts certificates signed by `anchors`, except those in `denied`.
     pub fn new(
         own: &Credential,
-        anchors: &[X509],
+        anchors: &Anchors,
         denied: DenyList,
         ask: ClientCertificate,
     ) -> Result<Self, CertError> {
@@ -56,6 +59,7 @@ impl Acceptor {
         context.set_session_id_context(b"qnetd").map_err(&doing)?;
         Ok(Self {
             context: context.build(),
+            anchors: Arc::new(anchors.clone()),
             ask,
             denied: Arc::new(denied),
         })
@@ -76,7 +80,7 @@ impl Acceptor {
         let internal = |error| TlsFault::internal(error);
         let stream = PrefixedStream::new(transport.plain()?, start);
         let mut ssl = Ssl::new(&self.context).map_err(internal)?;
-        let check = PeerCheck::default();
+        let check = PeerCheck::new(Arc::clone(&self.anchors));
         match self.ask {
             ClientCertificate::NotAsked => ssl.set_verify(SslVerifyMode::NONE),
             ClientCertificate::Required => {

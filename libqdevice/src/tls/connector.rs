@@ -2,17 +2,18 @@ use super::context::context;
 use super::fault::TlsFault;
 use super::peer_check::{Dates, PeerCheck, Why};
 use super::transport::{Encrypted, PrefixedStream, Transport};
-use crate::certs::{CertError, Credential, Side, certified_names};
+use crate::certs::{Anchors, CertError, Credential, Side, certified_names};
 use openssl::ssl::{Ssl, SslContext, SslMethod, SslVerifyMode};
-use openssl::x509::X509;
 use std::fmt;
 use std::pin::Pin;
+use std::sync::Arc;
 use tokio_openssl::SslStream;
 
 /// Client side of TLS handshakes.
 #[derive(Clone)]
 pub struct Connector {
     context: SslContext,
+    anchors: Arc<Anchors>,
     server_name: String,
     has_certificate: bool,
 }
@@ -36,12 +37,13 @@ impl Connector {
     /// `own` is the certificate of the node, if it has one.
     pub fn new(
         own: Option<&Credential>,
-        anchors: &[X509],
+        anchors: &Anchors,
         server_name: &str,
     ) -> Result<Self, CertError> {
         let context = context(SslMethod::tls_client(), own, anchors)?.build();
         Ok(Self {
             context,
+            anchors: Arc::new(anchors.clone()),
             server_name: server_name.to_owned(),
             has_certificate: own.is_some(),
         })
@@ -74,7 +76,7 @@ impl Connector {
         // Tells the server which name we expect, as in the C program. If that fails, the name is still checked
         // below.
         let _ = ssl.set_hostname(&self.server_name);
-        let check = PeerCheck::default();
+        let check = PeerCheck::new(Arc::clone(&self.anchors));
         let judge = check.clone();
         ssl.set_verify_callback(SslVerifyMode::PEER, move |passed, store| {
             judge.on_check(passed, store, Dates::Ignored, |_| false)

@@ -1,9 +1,8 @@
-use crate::certs::{CertError, Credential};
+use crate::certs::{Anchors, CertError, Credential, issued_by};
 use openssl::error::ErrorStack;
 use openssl::ssl::{
     SslContextBuilder, SslMethod, SslMode, SslOptions, SslSessionCacheMode, SslVersion,
 };
-use openssl::x509::X509;
 use openssl::x509::store::X509StoreBuilder;
 use openssl::x509::verify::X509VerifyFlags;
 
@@ -14,7 +13,7 @@ use openssl::x509::verify::X509VerifyFlags;
 pub(super) fn context(
     method: SslMethod,
     own: Option<&Credential>,
-    anchors: &[X509],
+    anchors: &Anchors,
 ) -> Result<SslContextBuilder, CertError> {
     let mut context =
         SslContextBuilder::new(method).map_err(CertError::openssl("starting OpenSSL"))?;
@@ -24,6 +23,7 @@ pub(super) fn context(
         context
             .set_certificate(&own.certificate)
             .and_then(|()| context.set_private_key(&own.key))
+            .and_then(|()| send_intermediates(&mut context, anchors))
             .map_err(CertError::openssl(UNUSABLE))?;
     }
     Ok(context)
@@ -53,13 +53,30 @@ fn set_behaviour(context: &mut SslContextBuilder) -> Result<(), ErrorStack> {
 }
 
 /// Trusts the CAs in the database, whether they are self-signed or not.
-fn trust(context: &mut SslContextBuilder, anchors: &[X509]) -> Result<(), ErrorStack> {
+fn trust(context: &mut SslContextBuilder, anchors: &Anchors) -> Result<(), ErrorStack> {
     let mut store = X509StoreBuilder::new()?;
-    store.set_flags(X509VerifyFlags::PARTIAL_CHAIN)?;
-    for anchor in anchors {
+    // The flag ends a chain at the first CA of the database, and so skips the constraints of those above it.
+    if anchors.has_intermediate_anchor() {
+        store.set_flags(X509VerifyFlags::PARTIAL_CHAIN)?;
+    }
+    for anchor in anchors.iter() {
         store.add_cert(anchor.clone())?;
     }
     context.set_cert_store(store.build());
+    Ok(())
+}
+
+/// Sends the intermediate CAs along with our certificate, because the peer may only have the root.
+fn send_intermediates(
+    context: &mut SslContextBuilder,
+    anchors: &Anchors,
+) -> Result<(), ErrorStack> {
+    for issuer in anchors.own_issuers() {
+        let certificate = &issuer.certificate;
+        if !issued_by(certificate, certificate) {
+            context.add_extra_chain_cert(certificate.clone())?;
+        }
+    }
     Ok(())
 }
 

@@ -241,6 +241,10 @@ fn of_client(refused: &Refused) -> TlsFault {
             ),
             Some(Fix::Clock),
         ),
+        Why::NoAuthority => (
+            format!("the client's certificate {}", issued_without_right(name)),
+            None,
+        ),
         Why::Revoked => (format!("{client} is revoked"), None),
         Why::Other(why) => (format!("{client} was rejected: {why}"), Some(Fix::Enrol)),
     };
@@ -263,10 +267,21 @@ fn of_server(refused: &Refused) -> TlsFault {
             format!("is only valid from {begin} to {end}"),
             Some(Fix::Clock),
         ),
+        Why::NoAuthority => {
+            let text = format!("{SERVER_FAILED} It {}", issued_without_right(name));
+            return TlsFault::new(text, None);
+        }
         Why::Revoked => ("is revoked".to_owned(), None),
         Why::Other(why) => (format!("was rejected: {why}"), None),
     };
     TlsFault::new(format!("{SERVER_FAILED} It ({name}) {text}"), fix)
+}
+
+fn issued_without_right(issuer: &str) -> String {
+    format!(
+        "was issued by {issuer}, which is not a CA: it lacks basicConstraints with CA:TRUE, and is not this host's trusted \
+         \"QNet CA\""
+    )
 }
 
 /// Error message of the C program for a rejected server certificate.

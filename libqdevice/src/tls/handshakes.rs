@@ -2,8 +2,8 @@
 
 use super::{Acceptor, ClientCertificate, Connector, Misdated, Shown, TlsFault, Transport};
 use crate::certs::{
-    Authority, CertifiedName, Credential, DenyList, KeyKind, Request, SERVER_NAME, fingerprint,
-    generate_key,
+    Anchors, Authority, CertifiedName, Credential, DenyList, KeyKind, Request, SERVER_NAME,
+    fingerprint, generate_key,
 };
 use crate::io::framed::{Framed, Reading};
 use crate::io::is_closed_by_peer;
@@ -11,7 +11,6 @@ use crate::wire::{Echo, Message};
 use chrono::{DateTime, Utc};
 use openssl::error::ErrorStack;
 use openssl::ssl::{SslContext, SslMethod, SslVersion};
-use openssl::x509::X509;
 use std::future::poll_fn;
 use std::pin::Pin;
 use std::task::Context;
@@ -47,8 +46,8 @@ fn cluster(authority: &Authority, name: &str, at: &str) -> Credential {
     Credential { certificate, key }
 }
 
-fn anchors(authority: &Authority) -> Vec<X509> {
-    vec![authority.certificate().to_owned()]
+fn anchors(authority: &Authority) -> Anchors {
+    Anchors::of(authority.certificate())
 }
 
 fn acceptor(authority: &Authority, own: &Credential) -> Acceptor {

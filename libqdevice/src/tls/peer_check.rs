@@ -1,11 +1,15 @@
+use crate::certs::{Anchors, Standing};
 use openssl::asn1::Asn1Time;
 use openssl::x509::{X509Ref, X509StoreContextRef, X509VerifyResult};
 use std::ffi::c_int;
 use std::sync::{Arc, Mutex, PoisonError};
 
 /// Faults found in the peer's certificate during one handshake.
-#[derive(Debug, Clone, Default)]
-pub(super) struct PeerCheck(Arc<Mutex<Found>>);
+#[derive(Debug, Clone)]
+pub(super) struct PeerCheck {
+    anchors: Arc<Anchors>,
+    found: Arc<Mutex<Found>>,
+}
 
 #[derive(Debug, Default)]
 struct Found {
@@ -33,6 +37,8 @@ pub(super) enum Why {
     Revoked,
     /// Not signed by a trusted CA.
     Unknown,
+    /// Has issued another certificate, but is not a CA.
+    NoAuthority,
     /// Another fault, in OpenSSL's words.
     Other(&'static str),
 }
@@ -50,6 +56,11 @@ pub(super) enum Dates {
 }
 
 impl PeerCheck {
+    pub(super) fn new(anchors: Arc<Anchors>) -> Self {
+        let found = Arc::default();
+        Self { anchors, found }
+    }
+
     /// Handles the result of one certificate check by OpenSSL. Returns false to end the handshake.
     ///
     /// `passed` is the first argument of OpenSSL's callback. `is_revoked` is called for the peer's own certificate if it passed the check.
@@ -61,12 +72,8 @@ impl PeerCheck {
         is_revoked: impl FnOnce(&X509Ref) -> bool,
     ) -> bool {
         let certificate = store.current_cert();
-        let is_peers_own = store.error_depth() == 0;
-        let why = if !passed {
-            Why::from(store.error())
-        } else if is_peers_own && certificate.is_some_and(is_revoked) {
-            Why::Revoked
-        } else {
+        let Some(why) = self.fault(passed, store, is_revoked) else {
+            store.set_error(X509VerifyResult::OK);
             return true;
         };
         let found = Refused::new(why, certificate);
@@ -75,7 +82,12 @@ impl PeerCheck {
             Why::Early | Why::Expired if dates == Dates::Ignored => {
                 self.found().misdated = Some(found);
             }
-            Why::Early | Why::Expired | Why::Revoked | Why::Unknown | Why::Other(_) => {
+            Why::Early
+            | Why::Expired
+            | Why::Revoked
+            | Why::Unknown
+            | Why::NoAuthority
+            | Why::Other(_) => {
                 self.found().refused.get_or_insert(found);
                 if passed {
                     store.set_error(X509VerifyResult::APPLICATION_VERIFICATION);
@@ -85,6 +97,37 @@ impl PeerCheck {
         }
         store.set_error(X509VerifyResult::OK);
         true
+    }
+
+    /// Corrects the result of a check by what the database says about the certificate.
+    fn fault(
+        &self,
+        passed: bool,
+        store: &X509StoreContextRef,
+        is_revoked: impl FnOnce(&X509Ref) -> bool,
+    ) -> Option<Why> {
+        let standing_of = |one: Option<&X509Ref>| self.anchors.standing(one?);
+        let certificate = store.current_cert();
+        let standing = standing_of(certificate);
+        let is_issuer = store.error_depth() > 0;
+        let peers_own = store.chain().and_then(|chain| chain.get(0));
+        if standing == Some(Standing::Distrusted) {
+            Some(Why::Other("the database marks it as distrusted"))
+        } else if is_issuer && standing_of(peers_own) == Some(Standing::EndEntity) {
+            // The database trusts the peer's own certificate, so its issuers do not matter.
+            None
+        } else if is_issuer && standing == Some(Standing::EndEntity) {
+            Some(Why::NoAuthority)
+        } else if passed {
+            (!is_issuer && certificate.is_some_and(is_revoked)).then_some(Why::Revoked)
+        } else if is_issuer
+            && standing == Some(Standing::TrustedAuthority)
+            && ABOUT_EXTENSIONS.contains(&store.error().as_raw())
+        {
+            None
+        } else {
+            Some(Why::from(store.error()))
+        }
     }
 
     /// Returns the rejected certificate, if any.
@@ -99,7 +142,7 @@ impl PeerCheck {
     }
 
     fn found(&self) -> std::sync::MutexGuard<'_, Found> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.found.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -130,11 +173,26 @@ impl From<X509VerifyResult> for Why {
             NOT_YET_VALID => Self::Early,
             HAS_EXPIRED => Self::Expired,
             REVOKED => Self::Revoked,
+            INVALID_CA => Self::NoAuthority,
             BAD_SIGNATURE | SELF_SIGNED..=NO_LEAF_SIGNATURE => Self::Unknown,
             _ => Self::Other(result.error_string()),
         }
     }
 }
+
+// [OpenSSL `x509_vfy.h`]
+const INVALID_PURPOSE: c_int = 26;
+const MAY_NOT_SIGN: c_int = 32;
+const UNKNOWN_CRITICAL_EXTENSION: c_int = 34;
+const INVALID_CA: c_int = 79;
+
+/// Errors about extensions that NSS ignores in a trusted CA.
+const ABOUT_EXTENSIONS: [c_int; 4] = [
+    INVALID_PURPOSE,
+    MAY_NOT_SIGN,
+    UNKNOWN_CRITICAL_EXTENSION,
+    INVALID_CA,
+];
 
 /// Returns the subject of a certificate, for messages.
 pub(super) fn shown_name(certificate: &X509Ref) -> String {

@@ -61,7 +61,7 @@ pub(crate) fn check_with(
         );
     }
     let Some(identity) = identity else { return };
-    for anchor in &identity.anchors {
+    for anchor in identity.anchors.in_use() {
         check_dates(Role::Authority, anchor, Side::Node, findings);
     }
     let mut of_connections = Findings::of(Side::Node);

@@ -8,9 +8,9 @@ use crate::shared::failure::Failure;
 use crate::shared::join_link::{Link, SignMe, Signed, Terms, Welcome, run_to_end};
 use libqdevice::base::{ClusterName, Millis, unhex};
 use libqdevice::certs::{
-    CertError, CertifiedName, Credential, JoinToken, Key, KeyKind, Request, SERVER_NAME, Side,
-    TokenFault, TokenKey, certified_names, chain_fault, generate_key, host_text, parse_certificate,
-    shell_word,
+    Anchors, CertError, CertifiedName, Credential, JoinToken, Key, KeyKind, Request, SERVER_NAME,
+    Side, TokenFault, TokenKey, certified_names, chain_fault, generate_key, host_text,
+    parse_certificate, shell_word,
 };
 use libqdevice::io::clock;
 use libqdevice::io::host_name;
@@ -47,8 +47,7 @@ pub(super) fn accepted_cluster(
     if configured.is_some_and(|configured| !configured.eq_ignore_ascii_case(&name)) {
         return None;
     }
-    let connector =
-        Connector::new(Some(&own), std::slice::from_ref(authority), &server_name()).ok()?;
+    let connector = Connector::new(Some(&own), &Anchors::of(authority), &server_name()).ok()?;
     let accepted = probe(&target(token, &name), &connector);
     matches!(accepted, Ok(Outcome::Accepted { .. })).then_some(name)
 }
@@ -295,7 +294,10 @@ impl Joining {
             (Some(authority), Some(server)) => {
                 let names = certified_names(&server);
                 let fault = chain_fault(&server, std::slice::from_ref(authority), Side::Server)?;
-                names.iter().any(|name| name == SERVER_NAME.as_bytes()) && fault.is_none()
+                names
+                    .iter()
+                    .any(|name| name.eq_ignore_ascii_case(SERVER_NAME.as_bytes()))
+                    && fault.is_none()
             }
             _ => false,
         };
@@ -405,7 +407,7 @@ impl Joining {
 
     /// Checks that the server accepts the new certificate. Connects like the daemon.
     fn check_accepted(&self, identity: &NewIdentity) -> Result<(), Failure> {
-        let anchors = [identity.authority.clone()];
+        let anchors = Anchors::of(&identity.authority);
         let connector = Connector::new(Some(&identity.own), &anchors, SERVER_NAME)?;
         let reason = match probe(&target(&self.token, &identity.cluster), &connector) {
             Ok(Outcome::Accepted { .. }) => return Ok(()),

@@ -15,7 +15,7 @@ use chrono::Utc;
 use libqdevice::base::hex;
 use libqdevice::certs::{
     CertError, Identity, JoinResult, LockedDir, OpenToken, OpenTokens, Request, SERVER_NICKNAME,
-    Side, TokenFault, TokenKey, issued_by, random,
+    Side, TokenFault, TokenKey, random,
 };
 use libqdevice::wire::Hello;
 use openssl::ssl::{Ssl, SslContext, SslMethod, SslOptions, SslVersion};
@@ -190,8 +190,7 @@ fn sign(database: &Path, id: [u8; 8], node: &str, asked: &SignMe) -> Result<X509
 fn context(database: &Path) -> Result<SslContext, CertError> {
     let identity = Identity::load(database, SERVER_NICKNAME, Side::Server, Utc::now())?;
     let own = identity.own?;
-    let mut anchors = identity.anchors.into_iter();
-    let authority = anchors.find(|anchor| issued_by(&own.certificate, anchor));
+    let authority = identity.anchors.own_issuers().first();
     let build = || {
         let mut context = SslContext::builder(SslMethod::tls_server())?;
         context.set_min_proto_version(Some(SslVersion::TLS1_3))?;
@@ -199,7 +198,7 @@ fn context(database: &Path) -> Result<SslContext, CertError> {
         context.set_certificate(&own.certificate)?;
         context.set_private_key(&own.key)?;
         if let Some(authority) = authority {
-            context.add_extra_chain_cert(authority)?;
+            context.add_extra_chain_cert(authority.certificate.clone())?;
         }
         Ok(context.build())
     };

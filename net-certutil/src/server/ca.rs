@@ -6,9 +6,9 @@ use crate::shared::inventory::{REPLACED, from_files, must_not_be_revoked};
 use crate::shared::new_database::{NewDatabase, StagedFile};
 use chrono::{Days, Utc};
 use libqdevice::certs::{
-    AUTHORITY_NICKNAME, Access, Authority, CertError, CertifiedName, Database, FileOwner, KeyKind,
-    LockedDir, Request, SERVER_NICKNAME, Side, Staging, certificate_der, fingerprint, generate_key,
-    parse_certificate, text_and_pem,
+    AUTHORITY_NICKNAME, Access, Authority, CertError, CertifiedName, Database, FileOwner, Identity,
+    KeyKind, LockedDir, Request, SERVER_NICKNAME, Side, Staging, Stored, certificate_der,
+    fingerprint, generate_key, parse_certificate, text_and_pem,
 };
 use openssl::x509::{X509, X509Ref};
 use std::path::{Path, PathBuf};
@@ -112,10 +112,16 @@ pub(crate) fn sign(
     Ok(())
 }
 
-/// Loads the first CA in the database that has a private key.
+/// Loads the first CA that has a private key: one with the usual nickname, or else an issuer of the server's certificate.
 pub(crate) fn existing_authority(dir: &Path) -> Result<Authority, CertError> {
+    let mut candidates = Database::open(dir, Access::Read)?.certificates()?;
+    candidates.retain(|stored| stored.nickname == AUTHORITY_NICKNAME);
+    if candidates.is_empty() {
+        let identity = Identity::load(dir, SERVER_NICKNAME, Side::Server, Utc::now())?;
+        candidates = identity.anchors.own_issuers().to_vec();
+    }
     let database = Database::open(dir, Access::Read)?;
-    for certificate in database.named(AUTHORITY_NICKNAME)? {
+    for Stored { certificate, .. } in candidates {
         if let Some(key) = database.private_key_of(&certificate)? {
             return Authority::of(certificate, key);
         }

@@ -1,7 +1,7 @@
-use crate::server::ca::AUTHORITY_FILE;
+use crate::server::ca::{AUTHORITY_FILE, existing_authority};
 use crate::server::superseded;
 use crate::shared::check::{
-    CLOCK, check_chain, check_dates, check_policy, describe, load_identity, policy_fault,
+    CLOCK, ON_A_NODE, check_chain, check_dates, check_policy, describe, load_identity, policy_fault,
 };
 use crate::shared::env::Env;
 use crate::shared::files;
@@ -10,9 +10,9 @@ use crate::shared::inventory::{Entry, from_files, names};
 use crate::shared::listing::renewal;
 use chrono::Utc;
 use libqdevice::certs::{
-    AUTHORITY_NICKNAME, Access, CertError, Database, DenyList, Identity, Role, SERVER_NAME,
-    SERVER_NICKNAME, Side, certificate_der, enrol_command, issued_by, moved_database,
-    new_authority_command, parse_certificate, read_deny_list, shell_word,
+    AUTHORITY_NICKNAME, CertError, DenyList, Identity, Role, SERVER_NAME, SERVER_NICKNAME, Side,
+    certificate_der, enrol_command, issued_by, moved_database, new_authority_command,
+    parse_certificate, read_deny_list, renewal_command, shell_word,
 };
 use libqdevice::report::Code;
 use std::path::Path;
@@ -48,23 +48,39 @@ pub fn check_moved(database: &Path) -> Option<String> {
 }
 
 fn check_authority(dir: &Path, identity: &Identity, findings: &mut Findings) {
-    for anchor in &identity.anchors {
+    for anchor in identity.anchors.in_use() {
         check_dates(Role::Authority, anchor, Side::Server, findings);
     }
-    match can_sign(dir, identity) {
-        Ok(true) => findings.ok("The CA's private key is in the database"),
-        Ok(false) => findings.failed(&CertError::NoKey {
-            dir: dir.to_owned(),
-            nickname: AUTHORITY_NICKNAME.to_owned(),
-        }),
+    let root = identity.anchors.own_issuers().last();
+    let nickname = shell_word(root.map_or(AUTHORITY_NICKNAME, |root| &root.nickname));
+    let shown_dir = shell_word(&dir.to_string_lossy());
+    let file = dir.join(AUTHORITY_FILE);
+    let shown_file = shell_word(&file.to_string_lossy());
+    if identity.anchors.is_empty() {
+        let remedy = match root {
+            Some(_) => format!("certutil -M -n {nickname} -t CT,, -d {shown_dir}"),
+            None => format!("certutil -A -a -n {nickname} -t CT,, -d {shown_dir} -i {shown_file}"),
+        };
+        findings.warning(
+            Code::CaNotPublished,
+            "No CA is trusted to issue the certificates of nodes, so the arbiter only starts with -c off",
+            remedy,
+        );
+    }
+    match existing_authority(dir) {
+        Ok(_) => findings.ok("The CA's private key is in the database"),
+        Err(CertError::NoKey { .. } | CertError::Unsupported(_)) => {
+            return findings.ok(
+                "The database has no usable key of a CA, so certificates must be issued elsewhere",
+            );
+        }
         Err(error) => findings.failed(&error),
     }
-    let file = dir.join(AUTHORITY_FILE);
     let exported = files::read(&file)
         .and_then(|bytes| parse_certificate(&bytes))
         .and_then(|certificate| certificate_der(&certificate));
     let is_ours = exported.is_ok_and(|exported| {
-        let mut anchors = identity.anchors.iter();
+        let mut anchors = identity.anchors.iter().chain(identity.anchors.in_use());
         anchors.any(|anchor| certificate_der(anchor).is_ok_and(|der| der == exported))
     });
     if !is_ours {
@@ -74,28 +90,13 @@ fn check_authority(dir: &Path, identity: &Identity, findings: &mut Findings) {
                 "{} does not contain the CA's certificate, which new nodes need",
                 file.display()
             ),
-            format!(
-                "certutil -L -a -n '{AUTHORITY_NICKNAME}' -d {} > {}",
-                shell_word(&dir.to_string_lossy()),
-                shell_word(&file.to_string_lossy())
-            ),
+            format!("certutil -L -a -n {nickname} -d {shown_dir} > {shown_file}"),
         );
     }
 }
 
-/// Returns whether the database has the private key of a trusted CA.
-fn can_sign(dir: &Path, identity: &Identity) -> Result<bool, CertError> {
-    let database = Database::open(dir, Access::Read)?;
-    for anchor in &identity.anchors {
-        if database.private_key_of(anchor)?.is_some() {
-            return Ok(true);
-        }
-    }
-    Ok(false)
-}
-
 fn check_own(dir: &Path, identity: &Identity, findings: &mut Findings) {
-    let remedy = new_authority_command(dir);
+    let remedy = renewal_command(Role::Server, Side::Server, "");
     let own = match &identity.own {
         Ok(own) => own,
         Err(error) => return findings.failed(error),
@@ -103,9 +104,13 @@ fn check_own(dir: &Path, identity: &Identity, findings: &mut Findings) {
     describe("The arbiter", own, findings);
     check_dates(Role::Server, &own.certificate, Side::Server, findings);
     check_chain(own, &identity.anchors, Side::Server, &remedy, findings);
-    check_policy(own, &identity.anchors, [&remedy, &remedy], findings);
+    let new_authority = new_authority_command(dir);
+    check_policy(own, &identity.anchors, [&remedy, &new_authority], findings);
     let names = names(&own.certificate);
-    if names.iter().any(|name| name == SERVER_NAME) {
+    if names
+        .iter()
+        .any(|name| name.eq_ignore_ascii_case(SERVER_NAME))
+    {
         findings.ok(format!(
             "The certificate is for \"{SERVER_NAME}\", the name that nodes expect"
         ));
@@ -117,7 +122,7 @@ fn check_own(dir: &Path, identity: &Identity, findings: &mut Findings) {
                  with -S net_nss_qnetd_cn",
                 names.join("\", \"")
             ),
-            remedy,
+            ON_A_NODE,
         );
     }
 }

@@ -3,6 +3,7 @@
 use crate::server::ca::{SignedFile, after_certificates_of, existing_authority};
 use crate::server::long_options::{self, Purpose};
 use crate::server::tokens::TokenRequest;
+use crate::shared::check::policy_fault;
 use crate::shared::command_line::Deferred;
 use crate::shared::env::Env;
 use crate::shared::failure::Failure;
@@ -11,8 +12,8 @@ use crate::shared::inventory::{Status, certificates, date, must_not_be_revoked, 
 use crate::shared::option_values::cluster_name;
 use chrono::{Days, Utc};
 use libqdevice::certs::{
-    CertError, CertifiedName, Database, Description, Profile, SERVER_NICKNAME, Side,
-    certified_names, parse_certificate, shell_word,
+    Access, CertError, CertifiedName, Database, Description, KeyKind, Profile, SERVER_NICKNAME,
+    Side, certified_names, generate_key, parse_certificate, shell_word,
 };
 use openssl::x509::X509;
 use std::collections::BTreeSet;
@@ -128,12 +129,38 @@ pub(crate) fn server(env: &mut Env<'_>, days: Option<Days>) -> Result<(), Failur
 }
 
 /// Gives the server a new certificate for its key. Returns the date on which that expires.
+///
+/// If the key is missing or too weak, the server also gets a new key. The nodes need no change, because the CA stays.
 pub(super) fn renew_server(dir: &Path, days: Option<Days>) -> Result<String, CertError> {
     Database::existing_files(dir)?;
     let locked = lock(dir)?;
-    let old = newest(dir, SERVER_NICKNAME)?;
     let authority = existing_authority(dir)?.valid_for(days);
-    let certificate = authority.renew(&old, Profile::Server, Utc::now())?;
-    locked.change(|database| database.import_certificate(&certificate, SERVER_NICKNAME))?;
+    let new_key = || generate_key(KeyKind::default());
+    let (certificate, key) = match newest(dir, SERVER_NICKNAME) {
+        Ok(old) if is_usable(dir, &old)? => {
+            (authority.renew(&old, Profile::Server, Utc::now())?, None)
+        }
+        Ok(old) => {
+            let key = new_key()?;
+            (authority.rekey_server(&old, &key, Utc::now())?, Some(key))
+        }
+        Err(CertError::NoCertificate { .. }) => {
+            let key = new_key()?;
+            (authority.certify_server(&key, Utc::now())?, Some(key))
+        }
+        Err(error) => return Err(error),
+    };
+    locked.change(|database| {
+        if let Some(key) = &key {
+            database.import_key(key)?;
+        }
+        database.import_certificate(&certificate, SERVER_NICKNAME)
+    })?;
     Ok(date(Description::of(&certificate)?.end))
+}
+
+/// Whether the database has the key of a certificate, and the system's crypto policy accepts the certificate.
+fn is_usable(dir: &Path, certificate: &X509) -> Result<bool, CertError> {
+    let key = Database::open(dir, Access::Read)?.private_key_of(certificate)?;
+    Ok(key.is_some() && policy_fault(certificate).is_none())
 }

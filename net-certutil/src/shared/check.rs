@@ -5,8 +5,8 @@ use crate::shared::inventory::{Entry, Location, Status, date};
 use crate::shared::listing::renewal;
 use chrono::Utc;
 use libqdevice::certs::{
-    Access, AnchorSource, Credential, Database, Description, Identity, Phase, Role, Side,
-    chain_fault, shell_word,
+    Access, AnchorSource, Anchors, Credential, Database, Description, Identity, Phase, Role, Side,
+    issued_by, shell_word, usage_fault,
 };
 use libqdevice::report::Code;
 use openssl::ssl::{SslContextBuilder, SslMethod};
@@ -70,33 +70,51 @@ pub(crate) fn check_dates(role: Role, certificate: &X509, side: Side, findings: 
 pub(crate) const CLOCK: &str =
     "date (here and on the arbiter host: correct the clock that is wrong)";
 
-/// Checks that the peers will accept our certificate.
+/// Checks that the peers will accept our certificate, as far as this database can show it.
 pub(crate) fn check_chain(
     own: &Credential,
-    anchors: &[X509],
+    anchors: &Anchors,
     side: Side,
     remedy: &str,
     findings: &mut Findings,
 ) {
-    match chain_fault(&own.certificate, anchors, side) {
-        Ok(None) => {}
-        Ok(Some(why)) => findings.error(
+    let certificate = &own.certificate;
+    if let Some(Some(why)) = findings.or_failed(usage_fault(certificate, side)) {
+        findings.error(
             Code::WrongCertificate,
-            format!("The certificate cannot be verified with the CA in this database: {why}"),
+            format!("The extensions of the certificate do not allow this use: {why}"),
             remedy,
-        ),
-        Err(error) => findings.failed(&error),
+        );
+    }
+    // This is not an error, because the database of the peer may have the issuer.
+    if anchors.own_issuers().is_empty() && !issued_by(certificate, certificate) {
+        let remedy = match side {
+            Side::Server => ON_A_NODE,
+            Side::Node => remedy,
+        };
+        findings.warning(
+            Code::WrongCertificate,
+            "The CA that has issued the certificate is not in this database",
+            remedy,
+        );
     }
 }
+
+/// Remedy for a certificate of the server that may not suit the nodes.
+pub(crate) const ON_A_NODE: &str =
+    "corosync-qdevice-net-certutil --check (on a node, to see whether it accepts the certificate)";
 
 /// Checks that the system's crypto policy accepts our certificate and the CAs. TLS fails otherwise.
 pub(crate) fn check_policy(
     own: &Credential,
-    anchors: &[X509],
+    anchors: &Anchors,
     [own_remedy, authority_remedy]: [&str; 2],
     findings: &mut Findings,
 ) {
-    let authorities = anchors.iter().map(|anchor| (anchor, authority_remedy));
+    let authorities = anchors
+        .in_use()
+        .into_iter()
+        .map(|anchor| (anchor, authority_remedy));
     let mut all = authorities.chain([(&own.certificate, own_remedy)]);
     // A new CA also replaces the other certificates.
     if let Some((text, remedy)) = all.find_map(|(one, remedy)| Some((policy_fault(one)?, remedy))) {

@@ -293,6 +293,9 @@ fn remedies_repair_database_of_server() {
     for damage in [
         format!("rm -r {SERVER_DB}"),
         format!("certutil -D -n 'QNet CA' -d {SERVER_DB}"),
+        format!(
+            "certutil --rename -n 'QNet CA' --new-n ca -d {SERVER_DB} && certutil -M -n ca -t ,, -d {SERVER_DB}"
+        ),
         format!("certutil -D -n 'QNetd Cert' -d {SERVER_DB}"),
         format!("echo nonsense > {SERVER_DB}/revoked.txt"),
         format!("rm {AUTHORITY}"),

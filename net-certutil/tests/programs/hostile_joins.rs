@@ -127,7 +127,7 @@ fn relaying_proxy_is_recognized() {
     context.set_certificate(&own.certificate).unwrap();
     context.set_private_key(&own.key).unwrap();
     context
-        .add_extra_chain_cert(identity.anchors[0].clone())
+        .add_extra_chain_cert(identity.anchors.in_use()[0].clone())
         .unwrap();
     let context = context.build();
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();

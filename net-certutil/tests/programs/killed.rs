@@ -180,7 +180,7 @@ fn assert_intact(operation: &Operation, host: &Host) {
     }
     let identity = identity(&dir, operation.side);
     assert_eq!(identity.anchor_source, AnchorSource::Trust);
-    assert_eq!(identity.anchors.len(), 1);
+    assert_eq!(identity.anchors.iter().count(), 1);
     if operation.side == Side::Server {
         // With half a list the server would accept revoked certificates.
         read_deny_list(&dir).unwrap();

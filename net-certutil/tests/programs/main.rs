@@ -17,6 +17,7 @@ mod joining;
 mod killed;
 mod listing;
 mod many_joins;
+mod matrix;
 mod moving;
 mod quick_start;
 mod remedies;

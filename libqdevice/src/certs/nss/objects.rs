@@ -1,5 +1,6 @@
 use super::database::Database;
 use crate::certs::CertError;
+use crate::certs::pkcs12::der;
 use cryptoki::object::{
     Attribute, AttributeType, CertificateType, KeyType, ObjectClass, ObjectHandle,
 };
@@ -170,7 +171,7 @@ impl Database {
 /// [NSS lib/pk11wrap, `PK11_MakeIDFromPubKey`]
 pub(super) fn key_id<T: HasPublic>(key: &PKeyRef<T>) -> Result<Vec<u8>, CertError> {
     let value = match key.id() {
-        Id::RSA => map_openssl(key.rsa())?.n().to_vec(),
+        Id::RSA | Id::RSA_PSS => map_openssl(key.rsa())?.n().to_vec(),
         Id::EC => point(key)?,
         _ => return Err(CertError::Unsupported("a key that is neither RSA nor EC")),
     };
@@ -216,14 +217,16 @@ fn public_values<T: HasPublic>(key: &PKeyRef<T>) -> Result<Vec<Attribute>, CertE
             Attribute::PublicExponent(key.e().to_vec()),
         ]);
     }
-    let point = point(key)?;
-    let length = u8::try_from(point.len());
-    let mut octets = vec![OCTET_STRING];
-    octets.push(length.map_err(|_| CertError::Unsupported("a key on a curve this large"))?);
-    octets.extend(point);
+    let curve: &[u8] = match map_openssl(key.ec_key())?.group().curve_name() {
+        Some(Nid::X9_62_PRIME256V1) => &P256,
+        Some(Nid::SECP384R1) => &P384,
+        Some(Nid::SECP521R1) => &P521,
+        _ => return Err(CertError::Unsupported("a key on this curve")),
+    };
+    let octets = der(OCTET_STRING, &[&point(key)?]).to_vec();
     Ok(vec![
         Attribute::KeyType(KeyType::EC),
-        Attribute::EcParams(P256.to_vec()),
+        Attribute::EcParams(curve.to_vec()),
         Attribute::EcPoint(octets),
     ])
 }
@@ -256,6 +259,8 @@ const INTEGER: u8 = 0x02;
 const OCTET_STRING: u8 = 0x04;
 /// DER-encoded name of the curve P-256. [RFC 5480, secp256r1]
 pub(super) const P256: [u8; 10] = [0x06, 0x08, 0x2a, 0x86, 0x48, 0xce, 0x3d, 0x03, 0x01, 0x07];
+const P384: [u8; 7] = [0x06, 0x05, 0x2b, 0x81, 0x04, 0x00, 0x22];
+const P521: [u8; 7] = [0x06, 0x05, 0x2b, 0x81, 0x04, 0x00, 0x23];
 
 /// Builds an attribute from its type number, for types that the `cryptoki` crate does not define.
 pub(super) fn raw(number: c_ulong, value: Vec<u8>) -> Attribute {

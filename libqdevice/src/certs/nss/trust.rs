@@ -11,6 +11,8 @@ use std::ffi::c_ulong;
 pub enum Trust {
     /// Trusted to sign certificates of peers.
     Anchor,
+    /// Trusted as the certificate of a peer, regardless of its issuer.
+    Peer,
     /// Explicitly distrusted.
     Distrusted,
     /// The database does not say whether to trust the certificate.
@@ -37,6 +39,7 @@ impl Database {
                 };
                 match as_number(&value) {
                     Some(TRUSTED_DELEGATOR) => return Ok(Trust::Anchor),
+                    Some(TRUSTED) => return Ok(Trust::Peer),
                     Some(NOT_TRUSTED) => return Ok(Trust::Distrusted),
                     _ => {}
                 }
@@ -47,7 +50,11 @@ impl Database {
         if self.find(&template)?.is_empty() {
             return Ok(Trust::Unstated);
         }
-        for (value, trust) in [(3u8, Trust::Distrusted), (2, Trust::Anchor)] {
+        for (value, trust) in [
+            (3u8, Trust::Distrusted),
+            (2, Trust::Anchor),
+            (1, Trust::Peer),
+        ] {
             // `cryptoki` cannot read these attributes, so search by value. Older NSS versions do not know that the
             // attribute is a number and see its four bytes.
             for wanted in [number(new, value.into()), raw(new, vec![0, 0, 0, value])] {
@@ -117,12 +124,13 @@ const TRUST_EMAIL: c_ulong = 0xCE53_635B;
 const TRUST_STEP_UP: c_ulong = 0xCE53_6360;
 const CERT_SHA1_HASH: c_ulong = 0xCE53_63B4;
 const CERT_MD5_HASH: c_ulong = 0xCE53_63B5;
+const TRUSTED: c_ulong = 0xCE53_4351;
 const TRUSTED_DELEGATOR: c_ulong = 0xCE53_4352;
 const MUST_VERIFY: c_ulong = 0xCE53_4353;
 const NOT_TRUSTED: c_ulong = 0xCE53_435A;
 const VALID_DELEGATOR: c_ulong = 0xCE53_435B;
 
-// [PKCS#11 3.2; values 2 anchor, 3 not trusted, 4 must verify]
+// [PKCS#11 3.2; values 1 trusted, 2 anchor, 3 not trusted, 4 must verify]
 const PKCS_TRUST: c_ulong = 0x0B;
 const PKCS_TRUST_SERVER_AUTH: c_ulong = 0x62C;
 const PKCS_TRUST_CLIENT_AUTH: c_ulong = 0x62D;

@@ -51,7 +51,12 @@ impl Certificates {
             key,
         };
         let root = self.0.certificate().to_owned();
-        Connector::new(Some(&own), &[root], SERVER_NAME).unwrap()
+        Connector::new(
+            Some(&own),
+            &libqdevice::certs::Anchors::of(&root),
+            SERVER_NAME,
+        )
+        .unwrap()
     }
 }
 

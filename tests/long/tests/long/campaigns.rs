@@ -32,6 +32,11 @@ const SOURCE: &[(&str, &str)] = &[
         "cargo deny --version || cargo install --locked cargo-deny
         cargo deny check advisories",
     ),
+    // All four pairings on databases that NSS's certutil has created.
+    (
+        "certificates",
+        "cargo xtask test --test programs -- --ignored all_databases_of_certutil",
+    ),
     // The Cockpit pages in all their states and with many clusters, and votes while D-Bus clients do not read.
     (
         "dbus",

@@ -1,0 +1,205 @@
+//! Decides which certificates of a database may vouch for a peer.
+//!
+//! NSS accepts any certificate as a CA that has the trust flag for it, whatever its extensions say. OpenSSL only looks
+//! at the extensions. We follow NSS, except for a certificate that may belong to a node or to the server.
+
+use super::certificate::{basic_constraints, certified_names, issued_by, shown_name};
+use super::names::{AUTHORITY_NICKNAME, SERVER_NAME, Side};
+use super::nss::{Stored, Trust};
+use openssl::x509::{X509, X509Ref};
+
+/// Certificates with which a daemon verifies its peers, and the issuers of its own certificate.
+#[derive(Debug, Clone, Default)]
+pub struct Anchors {
+    known: Vec<(X509, Standing)>,
+    /// Issuers of the daemon's own certificate, beginning with the direct one.
+    own_issuers: Vec<Stored>,
+    has_intermediate_anchor: bool,
+}
+
+/// Role that a certificate of the database may have in the chain of a peer.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Standing {
+    /// A CA that the administrator has marked as trusted. It needs no extensions.
+    TrustedAuthority,
+    /// A CA without that mark. It needs the extensions of a CA.
+    Authority,
+    /// A certificate that a peer may show as its own, but that must not issue others.
+    EndEntity,
+    /// A certificate that must not occur in any chain.
+    Distrusted,
+}
+
+/// How the trusted CAs were found.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum AnchorSource {
+    /// The database marks the CAs as trusted.
+    Trust,
+    /// The CAs were found by nickname, because no certificate is marked as trusted.
+    ///
+    /// The daemon then logs a warning: a newer NSS version may have stored the trust flags in
+    /// another format.
+    Nickname,
+}
+
+impl Anchors {
+    /// Trusts a single CA.
+    #[must_use]
+    pub fn of(authority: &X509Ref) -> Self {
+        let mut anchors = Self::default();
+        anchors.add_anchor(authority, Standing::TrustedAuthority);
+        anchors
+    }
+
+    /// Classifies the certificates of a database. `own` is the certificate of the daemon on `side`.
+    pub(super) fn select(
+        stored: &[(Stored, Trust)],
+        own: Option<&X509Ref>,
+        side: Side,
+    ) -> (Self, AnchorSource) {
+        let mut anchors = Self {
+            own_issuers: own.map_or_else(Vec::new, |own| issuers_of(own, stored)),
+            ..Self::default()
+        };
+        let has_marked = stored.iter().any(|(_, trust)| *trust == Trust::Anchor);
+        let mut source = AnchorSource::Trust;
+        let mut intermediates = Vec::new();
+        for (one, trust) in stored {
+            let certificate = &one.certificate;
+            let is_authority = basic_constraints(certificate) == Some(true);
+            match trust {
+                Trust::Anchor if is_authority || anchors.is_plain_authority(one, own, side) => {
+                    anchors.add_anchor(certificate, Standing::TrustedAuthority);
+                }
+                Trust::Anchor | Trust::Peer => anchors.add_anchor(certificate, Standing::EndEntity),
+                Trust::Unstated if !has_marked && one.nickname == AUTHORITY_NICKNAME => {
+                    source = AnchorSource::Nickname;
+                    let standing = if is_authority {
+                        Standing::Authority
+                    } else {
+                        Standing::EndEntity
+                    };
+                    anchors.add_anchor(certificate, standing);
+                }
+                Trust::Unstated if is_authority && !issued_by(certificate, certificate) => {
+                    intermediates.push(certificate.clone());
+                }
+                Trust::Unstated => {}
+                Trust::Distrusted => {
+                    let entry = (certificate.clone(), Standing::Distrusted);
+                    anchors.known.push(entry);
+                }
+            }
+        }
+        anchors.add_intermediates(intermediates);
+        (anchors, source)
+    }
+
+    /// Whether a certificate with the trust flag of a CA, but without basicConstraints, may issue others.
+    ///
+    /// The flag alone is not enough, because people also give it to the certificates of nodes and servers.
+    fn is_plain_authority(&self, stored: &Stored, own: Option<&X509Ref>, side: Side) -> bool {
+        let certificate = &stored.certificate;
+        let names = certified_names(certificate);
+        let subject = shown_name(certificate.subject_name());
+        let is_own = own.is_some_and(|own| shown_name(own.subject_name()) == subject);
+        let is_server = names
+            .iter()
+            .any(|name| name.eq_ignore_ascii_case(SERVER_NAME.as_bytes()));
+        if is_own || is_server || basic_constraints(certificate).is_some() {
+            return false;
+        }
+        let mut own_issuers = self.own_issuers.iter();
+        // On the server, a self-signed certificate may also be that of a cluster.
+        stored.nickname == AUTHORITY_NICKNAME
+            || own_issuers.any(|issuer| issued_by(&issuer.certificate, certificate))
+            || own.is_some_and(|own| issued_by(own, certificate))
+            || (side == Side::Node && issued_by(certificate, certificate))
+    }
+
+    fn add_anchor(&mut self, certificate: &X509Ref, standing: Standing) {
+        self.has_intermediate_anchor |= !issued_by(certificate, certificate);
+        self.known.push((certificate.to_owned(), standing));
+    }
+
+    /// Adds those CAs that lead to a trusted one. A peer need not send them.
+    fn add_intermediates(&mut self, mut candidates: Vec<X509>) {
+        while let Some(index) = candidates.iter().position(|one| self.is_delegated(one)) {
+            let intermediate = candidates.swap_remove(index);
+            self.known.push((intermediate, Standing::Authority));
+        }
+    }
+
+    fn is_delegated(&self, intermediate: &X509Ref) -> bool {
+        self.known.iter().any(|(issuer, standing)| {
+            matches!(standing, Standing::TrustedAuthority | Standing::Authority)
+                && issuer.pathlen() != Some(0)
+                && issued_by(intermediate, issuer)
+        })
+    }
+
+    /// Returns the certificates that are trusted, directly or through another one.
+    pub fn iter(&self) -> impl Iterator<Item = &X509> {
+        self.known
+            .iter()
+            .filter(|(_, standing)| *standing != Standing::Distrusted)
+            .map(|(certificate, _)| certificate)
+    }
+
+    /// Whether no peer can be verified.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.iter().next().is_none()
+    }
+
+    /// Returns the issuers of the daemon's own certificate that the database has, beginning with the direct one.
+    #[must_use]
+    pub fn own_issuers(&self) -> &[Stored] {
+        &self.own_issuers
+    }
+
+    /// Returns the CAs whose expiry and strength matter. A database may also contain old and unrelated ones.
+    #[must_use]
+    pub fn in_use(&self) -> Vec<&X509> {
+        if self.own_issuers.is_empty() {
+            return self.iter().collect();
+        }
+        let issuers = self.own_issuers.iter();
+        issuers.map(|issuer| &issuer.certificate).collect()
+    }
+
+    /// Whether a chain may end at a certificate that is not self-signed.
+    #[cfg(feature = "tls")]
+    pub(crate) const fn has_intermediate_anchor(&self) -> bool {
+        self.has_intermediate_anchor
+    }
+
+    /// Returns `None` for a certificate about which the database says nothing.
+    #[cfg(feature = "tls")]
+    pub(crate) fn standing(&self, certificate: &X509Ref) -> Option<Standing> {
+        let mut known = self.known.iter();
+        let found = known.find(|(one, _)| **one == *certificate);
+        found.map(|(_, standing)| *standing)
+    }
+}
+
+/// Returns the issuers of a certificate, beginning with the direct one. Of a renewed CA, it takes the one that expires last.
+fn issuers_of(own: &X509Ref, stored: &[(Stored, Trust)]) -> Vec<Stored> {
+    let mut candidates: Vec<&Stored> = stored.iter().map(|(one, _)| one).collect();
+    candidates.sort_by(|a, b| {
+        let order = b.certificate.not_after().compare(a.certificate.not_after());
+        order.unwrap_or(std::cmp::Ordering::Equal)
+    });
+    let mut issuers = Vec::new();
+    let mut last = own;
+    while !issued_by(last, last) {
+        let mut all = candidates.iter();
+        let Some(index) = all.position(|one| issued_by(last, &one.certificate)) else {
+            break;
+        };
+        let issuer = candidates.remove(index);
+        issuers.push(issuer.clone());
+        last = &issuer.certificate;
+    }
+    issuers
+}
