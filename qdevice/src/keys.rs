@@ -88,7 +88,11 @@ impl KeySource {
             connector: Connector::new(own.as_ref(), &identity.anchors, &self.server_name)?,
             certificates: lifetimes.iter().filter_map(Lifetime::report).collect(),
         };
-        Ok(Loaded { value, lifetimes })
+        Ok(Loaded {
+            value,
+            lifetimes,
+            fault: None,
+        })
     }
 
     /// Reads the certificate database at the start of the daemon.
@@ -120,7 +124,11 @@ impl KeySource {
             certificates: Vec::new(),
         };
         let lifetimes = Vec::new();
-        Ok(Loaded { value, lifetimes })
+        Ok(Loaded {
+            value,
+            lifetimes,
+            fault: None,
+        })
     }
 
     /// Warns if the certificate is for another cluster.

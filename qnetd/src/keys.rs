@@ -13,7 +13,7 @@ use std::path::PathBuf;
 use std::sync::{Mutex, PoisonError};
 
 /// Server certificate, trusted CAs and revoked certificates.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(crate) struct Keys {
     pub(crate) acceptor: Acceptor,
     pub(crate) revoked: BTreeSet<Fingerprint>,
@@ -32,6 +32,8 @@ pub(crate) struct KeySource {
     ask: ClientCertificate,
     /// Certificates that the last loaded list revokes.
     revoked: Mutex<BTreeSet<Fingerprint>>,
+    /// Keys that were loaded last.
+    last: Mutex<Option<Keys>>,
 }
 
 impl KeySource {
@@ -50,11 +52,45 @@ impl KeySource {
             nickname: cli.settings.cert_nickname.clone(),
             ask,
             revoked: Mutex::default(),
+            last: Mutex::default(),
         })
     }
 
-    /// Reads the NSS database. Blocks for a moment.
+    /// Reads the NSS database and the list of revoked certificates. Blocks for a moment.
+    ///
+    /// Revocations take effect even if the database cannot be read again, as happens after an upgrade of NSS.
     pub(crate) fn load(&self) -> Result<Loaded<Keys>, CertError> {
+        let mut last = self.last.lock().unwrap_or_else(PoisonError::into_inner);
+        let error = match self.load_all() {
+            Ok(loaded) => {
+                *last = Some(loaded.value.clone());
+                return Ok(loaded);
+            }
+            Err(error) => error,
+        };
+        let Some(keys) = last.as_mut() else {
+            return Err(error);
+        };
+        let Ok(mut denied) = read_deny_list(&self.dir) else {
+            return Err(error);
+        };
+        // The list may be missing together with the database, so no certificate becomes valid again.
+        denied.reject(&keys.revoked);
+        if *denied.fingerprints() == keys.revoked {
+            return Err(error);
+        }
+        keys.revoked.clone_from(denied.fingerprints());
+        keys.acceptor.deny(denied);
+        let mut revoked = self.revoked.lock().unwrap_or_else(PoisonError::into_inner);
+        revoked.clone_from(&keys.revoked);
+        Ok(Loaded {
+            value: keys.clone(),
+            lifetimes: Vec::new(),
+            fault: Some(error),
+        })
+    }
+
+    fn load_all(&self) -> Result<Loaded<Keys>, CertError> {
         let identity = Identity::load(&self.dir, &self.nickname, Side::Server, Utc::now())?;
         let denied = self.deny_list()?;
         let own = identity.own?;
@@ -88,6 +124,7 @@ impl KeySource {
                 certificates,
             },
             lifetimes,
+            fault: None,
         })
     }
 
@@ -129,6 +166,7 @@ mod tests {
             nickname: String::new(),
             ask: ClientCertificate::Required,
             revoked: Mutex::default(),
+            last: Mutex::default(),
         };
         let [one, two, three] = [1, 2, 3].map(|byte| Fingerprint([byte; 32]));
         let revoked = |text: String| {

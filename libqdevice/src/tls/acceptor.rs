@@ -65,6 +65,11 @@ impl Acceptor {
         })
     }
 
+    /// Replaces the list of rejected certificates.
+    pub fn deny(&mut self, denied: DenyList) {
+        self.denied = Arc::new(denied);
+    }
+
     /// Performs the handshake. `start` contains the bytes already read from the connection.
     ///
     /// Has no timeout.

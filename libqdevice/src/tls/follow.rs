@@ -20,6 +20,8 @@ pub struct Loaded<T> {
     pub value: T,
     /// Certificates to monitor for expiry.
     pub lifetimes: Vec<Lifetime>,
+    /// Reason why `value` still has the old certificates, although its other parts are new.
+    pub fault: Option<CertError>,
 }
 
 /// Warns if no CA in the database in `dir` is marked as trusted.
@@ -56,7 +58,9 @@ impl<T: Send + 'static> Follower<T> {
     pub fn begin(dir: PathBuf, side: Side, load: Arc<Load<T>>) -> Result<(T, Self), CertError> {
         // The watch starts before loading, so that changes made meanwhile cause a reload.
         let watch = Watch::new(&dir);
-        let Loaded { value, lifetimes } = load()?;
+        let Loaded {
+            value, lifetimes, ..
+        } = load()?;
         let follower = Self {
             watch,
             dir,
@@ -120,7 +124,9 @@ impl<T: Send + 'static> Follower<T> {
             let Some(value) = self.reload().await else {
                 continue;
             };
-            next_warning = self.warn_of_expiry();
+            if self.last_fault.is_none() || now() >= next_warning {
+                next_warning = self.warn_of_expiry();
+            }
             if sender.send(value).await.is_err() {
                 return;
             }
@@ -141,7 +147,19 @@ impl<T: Send + 'static> Follower<T> {
         let load = Arc::clone(&self.load);
         let loaded = tokio::task::spawn_blocking(move || load()).await.ok()?;
         match loaded {
-            Ok(Loaded { value, lifetimes }) => {
+            Ok(Loaded {
+                value,
+                fault: Some(error),
+                ..
+            }) => {
+                self.report_fault(&error);
+                Some(value)
+            }
+            Ok(Loaded {
+                value,
+                lifetimes,
+                fault: None,
+            }) => {
                 self.lifetimes = lifetimes;
                 self.last_fault = None;
                 let directory = self.dir.display().to_string();
@@ -150,19 +168,29 @@ impl<T: Send + 'static> Follower<T> {
                 Some(value)
             }
             Err(error) => {
-                let text = with_remedy(&error, self.side, &self.dir);
-                if self.last_fault.as_ref() != Some(&text) {
-                    let directory = self.dir.display().to_string();
-                    let event = Event {
-                        text: Some(text.clone()),
-                        ..EventKind::CertificatesKept { directory }.into()
-                    };
-                    self.report(Level::Error, event);
-                }
-                self.last_fault = Some(text);
+                self.report_fault(&error);
                 None
             }
         }
+    }
+
+    /// Reports that the old certificates stay in use, unless the last reload failed in the same way.
+    fn report_fault(&mut self, error: &CertError) {
+        let mut text = with_remedy(error, self.side, &self.dir);
+        if matches!(error, CertError::Softoken { .. }) {
+            text.push_str(
+                ". If NSS has been upgraded since this daemon started, restart the daemon",
+            );
+        }
+        if self.last_fault.as_ref() != Some(&text) {
+            let directory = self.dir.display().to_string();
+            let event = Event {
+                text: Some(text.clone()),
+                ..EventKind::CertificatesKept { directory }.into()
+            };
+            self.report(Level::Error, event);
+        }
+        self.last_fault = Some(text);
     }
 
     /// Warns of certificates that expire soon. Returns when to warn again.

@@ -375,6 +375,31 @@ fn revoked_certificate_is_disconnected() {
     assert!(is_closed(&mut env.tls_client("beta", Some(&good))));
 }
 
+/// After an upgrade of NSS, the library that the daemon has loaded fails in the same way.
+#[test]
+fn revocation_works_while_database_is_unreadable() {
+    let (keys, env) = (Keys::new(), TestEnv::new());
+    if !keys.install(&env.database()) {
+        return;
+    }
+    let daemon = env.start_tls("on");
+    let (bad, good) = (keys.cluster("alpha"), keys.cluster("beta"));
+    let mut revoked = env
+        .tls_client("alpha", Some(&bad))
+        .admitted("alpha", 1, 10_000);
+    fs::write(env.database().join("key4.db"), "not a database").unwrap();
+    let list = env.database().join("revoked.txt");
+    fs::write(list, format!("{}\n", fingerprint_of(&bad))).unwrap();
+    daemon.wait_for_log("key4.db is damaged");
+    daemon.wait_for_log("The client's certificate is revoked. Disconnecting client");
+    assert!(is_closed(&mut revoked));
+    assert!(is_closed(&mut env.tls_client("alpha", Some(&bad))));
+    let mut other = env
+        .tls_client("beta", Some(&good))
+        .admitted("beta", 1, 10_000);
+    assert!(other.is_served());
+}
+
 #[test]
 fn starts_with_invalid_line_in_revocation_list() {
     let (keys, env) = (Keys::new(), TestEnv::new());
