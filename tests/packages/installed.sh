@@ -56,9 +56,15 @@ monitoring_files() {
     soon "the node has the vote" is_connected
 }
 timers_after_removal() {
+    check "the mail hooks are enabled" sh_inside "$(sed -n 's/^    \(ln -sf .*hooks.*\)/\1/p' "$here/../../docs/guide/monitoring.md")
+        ls /etc/corosync/qdevice-hooks.d/mail /etc/corosync/qnetd/hooks.d/mail"
+    check "the metrics cannot be written" sh_inside 'rm -r /var/lib/prometheus
+        ! systemctl start corosync-qnetd-textfile && ! systemctl start corosync-qdevice-textfile'
     check "the packages are removed" inside dpkg -r corosync-qnetd corosync-qdevice
     check "their timers neither run nor have failed" sh_inside '! systemctl list-units "corosync-*.timer" | grep textfile'
     check "a purge deletes their links" sh_inside 'dpkg -P corosync-qnetd corosync-qdevice && ! find /etc/systemd | grep textfile'
+    check "and the links of the hooks" lacks hooks inside find /etc -path '/etc/corosync/*'
+    check "no unit stays behind as failed" lacks corosync-q inside systemctl --failed
 }
 
 # The watchdog of the unit would take a minute.
