@@ -67,6 +67,21 @@ timers_after_removal() {
     check "no unit stays behind as failed" lacks corosync-q inside systemctl --failed
 }
 
+# Both files are on every host, as after the commands of the README.
+downgrades_only_what_is_installed() {
+    local command
+    say "A downgrade on a node"
+    up downgrade "$small_root" || return
+    give "$(ours qnetd)" "$(ours qdevice)"
+    check "the node has a later version" sh_inside 'cd /root && dpkg-deb -R give/corosync-qdevice*.deb later &&
+        sed -i "s/^Version: .*/&+later/" later/DEBIAN/control && dpkg-deb -Znone -b later later.deb && dpkg -i later.deb'
+    command=$(sed -n 's/^To downgrade.*`apt install \([^`]*\)`.*/\1/p' "$here/../../docs/reference/packages.md")
+    check "the documented command runs" sh_inside "cd /root/give && apt-get install -y $command"
+    check "the node has the earlier version" lacks later inside dpkg-query -W corosync-qdevice
+    check "and no arbiter" fails inside test -e /usr/bin/corosync-qnetd
+    down
+}
+
 # The watchdog of the unit would take a minute.
 hung_node() {
     local pid
