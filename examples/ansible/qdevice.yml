@@ -71,10 +71,17 @@
             mode: "644"
 
         - name: Add it to apt
-          ansible.builtin.apt_repository:
-            repo: deb [signed-by={{ key_file }}] {{ qdevice_repository }}/apt ./
-            filename: corosync-qdevice
+          ansible.builtin.copy:
+            content: |
+              deb [signed-by={{ key_file }}] {{ qdevice_repository }}/apt ./
+            dest: /etc/apt/sources.list.d/corosync-qdevice.list
+            mode: "644"
+          register: apt_source
           when: has_apt
+
+        - name: Read its list of packages
+          ansible.builtin.command: apt-get update
+          when: apt_source.changed
 
         - name: Add it to dnf
           ansible.builtin.yum_repository:
@@ -101,20 +108,19 @@
   serial: 1
   vars: *package_vars
   tasks: &install
-    - name: Ask apt whether the file is new
-      ansible.builtin.apt: &with_apt
-        deb: /var/cache/{{ package_file }}
-      check_mode: true
-      register: apt_plan
-      when: has_file and has_apt
-
-    - name: Ask dnf whether the file is new
-      ansible.builtin.dnf: &with_dnf
-        name: /var/cache/{{ package_file }}
-        disable_gpg_check: true
-      check_mode: true
-      register: dnf_plan
-      when: has_file and not has_apt
+    # Ansible's package modules need Python libraries that a minimal system lacks, and cannot install them in check mode.
+    - name: Find out whether the file is new
+      ansible.builtin.shell: |
+        {% if has_apt %}
+        test "$(dpkg-query -W -f '${db:Status-Status} ${Version}' {{ package }})" = "installed $(dpkg-deb -f /var/cache/{{ package_file }} Version)"
+        {% else %}
+        test "$(rpm -q {{ package }})" = "$(rpm -qp /var/cache/{{ package_file }})"
+        {% endif %}
+      register: new_file
+      check_mode: false
+      changed_when: new_file.rc != 0
+      failed_when: false
+      when: has_file
 
     - name: Look for a daemon that the installation would restart
       ansible.builtin.shell: "{{ package }}-tool -s || systemctl is-active {{ package }}"
@@ -122,7 +128,7 @@
       check_mode: false
       changed_when: false
       failed_when: false
-      when: ours.rc != 0 or apt_plan.changed or dnf_plan.changed or (ansible_check_mode and copied.changed)
+      when: ours.rc != 0 or new_file.changed or (ansible_check_mode and copied.changed)
 
     - name: Check that the daemon can be replaced
       when: running.rc | default(1) == 0
@@ -179,19 +185,23 @@
               Upgrade them first. If they are not in this inventory, then install the arbiter's package by hand.
           when: not is_node and ours.rc != 0 and not ansible_check_mode and others | length > 0
 
-    - name: Install the file with apt
-      ansible.builtin.apt: *with_apt
-      when: apt_plan.changed
+    - name: Install the package
+      when: not ansible_check_mode and (new_file.changed or (ours.rc != 0 and qdevice_packages is not defined))
+      vars:
+        source: "{{ '/var/cache/' + package_file if has_file else package }}"
+      block:
+        - name: Install it with apt
+          ansible.builtin.command: apt-get install -y -o Dpkg::Options::=--force-confold {{ source }}
+          environment:
+            DEBIAN_FRONTEND: noninteractive
+          when: has_apt
 
-    - name: Install the file with dnf
-      ansible.builtin.dnf: *with_dnf
-      when: dnf_plan.changed
-
-    - name: Install from a repository
-      ansible.builtin.package:
-        name: "{{ package }}"
-        state: latest
-      when: not ansible_check_mode and ours.rc != 0 and qdevice_packages is not defined
+        - name: Install it with dnf
+          ansible.builtin.dnf:
+            name: "{{ source }}"
+            state: "{{ 'present' if has_file else 'latest' }}"
+            disable_gpg_check: "{{ has_file }}"
+          when: not has_apt
 
     - *look_for_ours
 
@@ -230,8 +240,11 @@
     arbiter_address: "{{ qnetd_address | default(qnetd) }}"
   tasks:
     - name: Install the arbiter if --limit has left it out
-      ansible.builtin.package:
-        name: corosync-qnetd
+      ansible.builtin.shell: |
+        command -v corosync-qnetd >/dev/null && exit
+        DEBIAN_FRONTEND=noninteractive "$(command -v apt-get || echo dnf)" install -y corosync-qnetd
+      register: installed
+      changed_when: installed.stdout != ''
       delegate_to: "{{ qnetd }}"
       run_once: true
       tags: install

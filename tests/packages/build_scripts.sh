@@ -12,7 +12,7 @@ set -u
 # Debian 12 with both package managers.
 dnf_root() {
     local list=corosync,libnss3-tools,openssh-server,openssh-client,git,gpg,wget,binutils,xz-utils,dnf,rpm
-    made_root "$roots/dnf-root" bookworm $list,ansible-core,python3-apt,firewalld,nftables,ufw 'systemctl disable --quiet firewalld ufw'
+    made_root "$roots/dnf-root" bookworm $list,ansible-core,firewalld,nftables,ufw 'systemctl disable --quiet firewalld ufw'
 }
 
 # Gives a machine the project in /root/project, and the stand-in for Rust in /opt/rust/bin.

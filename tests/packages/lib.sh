@@ -141,7 +141,7 @@ small_root() { made_root "$small_root" bookworm corosync,libnss3-tools; }
 trial_root() {
     local packages=corosync,libnss3-tools,libssl3,adduser,rpm,pcs,resource-agents,man-db
     packages+=,firewalld,ufw,nftables,systemd-timesyncd,openssh-server,openssh-client,wget,gpg
-    packages+=,pacemaker,crmsh,csync2,ansible-core,python3-apt,prometheus,prometheus-node-exporter
+    packages+=,pacemaker,crmsh,csync2,ansible-core,prometheus,prometheus-node-exporter
     made_root "$roots/root" bookworm "$packages" 'systemctl disable --quiet pcsd pcsd-ruby man-db.timer firewalld ufw \
         systemd-timesyncd ssh pacemaker prometheus prometheus-node-exporter'
 }
