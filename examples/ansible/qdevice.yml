@@ -32,6 +32,19 @@
         groups: qnetd_server
       changed_when: false
 
+- name: Check the arbiter's name before anything changes
+  hosts: cluster
+  gather_facts: false
+  tasks:
+    - name: Resolve the name on the nodes
+      ansible.builtin.shell: |
+        getent ahosts {{ qnetd | quote }} >/dev/null && exit
+        echo "This node cannot resolve the arbiter's name. If only the inventory knows it, add -e qnetd_address=ADDRESS." >&2
+        exit 1
+      check_mode: false
+      changed_when: false
+      when: qnetd_address is not defined
+
 - name: Provide the packages
   hosts: qnetd_server:cluster
   become: true

@@ -186,6 +186,9 @@ playbook_with_files() {
     say "The playbook with package files"
     playbook_machines || return
     refuses node1 "(cd /root/give && $playbook --limit node2)" 'This host has the C package'
+    on node1 'cd /root/give && sed "1i alias ansible_host=server" INVENTORY >ALIAS'
+    refuses node1 "(cd /root/give && ansible-playbook -i ALIAS -e cluster_name=trial -e qnetd=alias -e qdevice_packages=. qdevice.yml)" \
+        'add -e qnetd_address=ADDRESS'
     changes 3 "$play --check"
     check "which installs nothing" on node1 '! command -v corosync-qdevice'
     changes 3 "$play --tags install"
