@@ -24,9 +24,10 @@ pub(super) fn first_hop(address: IpAddr) -> Option<FirstHop> {
     // Without fibmatch, the kernel would choose one of several gateways.
     let args = ["-json", "route", "get", "fibmatch", &address.to_string()];
     let [route]: [Route; 1] = serde_json::from_str(&output_of("ip", &args).ok()?).ok()?;
+    // ifupdown2 marks its routes as those of the kernel.
     let is_fixed = matches!(
         route.protocol.as_deref(),
-        None | Some("boot" | "static" | "dhcp")
+        None | Some("boot" | "kernel" | "static" | "dhcp" | "ra")
     );
     Some(match route.gateway {
         Some(gateway) if is_fixed => FirstHop::Gateway(gateway),
@@ -63,6 +64,8 @@ mod tests {
             for (route, expected) in [
                 (format!("via {one}"), gateway),
                 (format!("via {one} proto static"), gateway),
+                (format!("via {one} dev own proto kernel onlink"), gateway),
+                (format!("via {one} proto ra"), gateway),
                 (format!("via {one} proto ospf"), FirstHop::Other),
                 (
                     format!("nexthop via {one} nexthop via {other}"),
