@@ -186,7 +186,7 @@ impl Service {
 }
 
 /// Whether systemd manages this machine. [`sd_booted(3)`]
-fn has_systemd() -> bool {
+pub(crate) fn has_systemd() -> bool {
     Path::new("/run/systemd/system").is_dir()
 }
 

@@ -1,5 +1,6 @@
 //! The words of advice that starts or stops a daemon. The image of the server has no service manager.
 
+use crate::service::has_systemd;
 use libqdevice::base::shell_word;
 use std::path::Path;
 
@@ -26,6 +27,20 @@ impl Supervisor {
             Self::Systemd => format!("systemctl {action} {daemon}"),
             Self::Container => format!("{} {action} CONTAINER", engine()),
         }
+    }
+
+    /// Returns the advice for an action such as `restart`. It names no command if the daemon may have been started in any way.
+    pub fn advice(self, action: &str, daemon: &str) -> String {
+        if self.is_unknown(daemon) {
+            format!("{action} {daemon}")
+        } else {
+            format!("run {}", self.command(action, daemon))
+        }
+    }
+
+    /// Whether the arbiter runs with neither systemd nor our image, as it does in other people's containers.
+    pub fn is_unknown(self, daemon: &str) -> bool {
+        self == Self::Systemd && daemon == "corosync-qnetd" && !has_systemd()
     }
 
     /// Returns the command line that runs shell commands as root, on the files of the daemon.

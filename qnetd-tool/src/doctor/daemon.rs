@@ -35,8 +35,8 @@ pub(super) fn check_daemon(status: &Result<ServerReport, Failed>, port: u16) -> 
             Code::PortInUse,
             format!("corosync-qnetd is not running, and another program is using its port {port}"),
             by_hand(format!(
-                "run ss -Hltnp sport = :{port} to find that program, and stop it. Then run {}",
-                Supervisor::find().command("start", DAEMON)
+                "run ss -Hltnp sport = :{port} to find that program, and stop it. Then {}",
+                Supervisor::find().advice("start", DAEMON)
             )),
         ),
         Err(fault) => without_report(DAEMON, fault),
@@ -73,7 +73,7 @@ pub(super) fn check_boot() -> Option<Finding> {
         Finding::warning(
             Code::NotEnabled,
             format!("{DAEMON} is not enabled at boot, so its clusters will have no arbiter after this machine reboots"),
-            by_hand(format!("run systemctl enable {DAEMON}")),
+            by_hand(Supervisor::find().advice("enable", DAEMON)),
         )
     })
 }
@@ -121,6 +121,9 @@ const ENROL: &str =
 /// Returns the instruction for a change of the daemon's options, such as `remove the option -l`.
 pub(super) fn with_options(change: &str) -> String {
     match Supervisor::find() {
+        supervisor if supervisor.is_unknown(DAEMON) => {
+            format!("{change} in the options with which {DAEMON} is started, then restart it")
+        }
         Supervisor::Systemd => format!(
             "{change} in COROSYNC_QNETD_OPTIONS in {}, then run systemctl restart {DAEMON}",
             options_file(DAEMON)
@@ -144,6 +147,7 @@ fn is_in_use(port: u16) -> bool {
 mod tests {
     use super::*;
     use libqdevice::report::checks::Severity;
+    use test_support::namespaces::{IsolatedTest, empty};
     use test_support::script::apply;
 
     #[test]
@@ -162,7 +166,34 @@ mod tests {
         assert!(output.contains(name.unwrap()), "{output}");
         // Port 0 is always free. The listener's port is not, because a child of another test may have inherited it.
         let remedy = check_daemon(&down, 0).remedy.unwrap();
-        assert!(remedy.starts_with("run systemctl start corosync-qnetd "));
+        assert!(remedy.contains("start corosync-qnetd "), "{remedy}");
+    }
+
+    #[test]
+    fn advises_systemctl_only_with_systemd() {
+        let test = IsolatedTest {
+            options: &[],
+            programs: &["mount"],
+        };
+        if !test.is_inside("doctor::daemon::tests::advises_systemctl_only_with_systemd") {
+            return;
+        }
+        let remedies = || {
+            let down = Err(Failed::Connect(ErrorKind::NotFound.into()));
+            let broken = Err(Failed::Connect(ErrorKind::TimedOut.into()));
+            let open = check_tls(&crate::fixture::server());
+            [check_daemon(&down, 0), check_daemon(&broken, 0), open]
+                .map(|finding| finding.remedy.unwrap())
+        };
+        let needs_systemd = |text: &str| text.contains("systemctl") || text.contains("journalctl");
+        empty(&["/run"]);
+        for remedy in remedies() {
+            assert!(!needs_systemd(&remedy), "{remedy}");
+        }
+        std::fs::create_dir_all("/run/systemd/system").unwrap();
+        for remedy in remedies() {
+            assert!(needs_systemd(&remedy), "{remedy}");
+        }
     }
 
     #[test]

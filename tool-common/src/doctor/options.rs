@@ -1,5 +1,6 @@
 use crate::answer::Source;
 use crate::service::output_of;
+use crate::supervisor::Supervisor;
 use libqdevice::client::QdeviceSettings;
 use libqdevice::io::option_files::{OptionFiles, assignments, variable_of, words};
 use libqdevice::io::options::{Given, flag, parse, program, valued};
@@ -166,7 +167,8 @@ pub fn check_pending_options(daemon: Source<'_>, name: &'static str) -> Option<F
         Code::RestartDaemon,
         format!("{name} will use different options the next time it starts: {pending}"),
         by_hand(format!(
-            "undo this change to {file}. To keep the change, run systemctl restart {name}, then run this command again"
+            "undo this change to {file}. To keep the change, {}, then run this command again",
+            restart(name)
         )),
     ))
 }
@@ -198,7 +200,8 @@ fn check_replaced_line(etc: &Path, dir: &str, name: &str) -> Option<Finding> {
             file.display()
         ),
         by_hand(format!(
-            "keep only one {variable} line, with all the options that you need, then run systemctl restart {name}"
+            "keep only one {variable} line, with all the options that you need, then {}",
+            restart(name)
         )),
     ))
 }
@@ -214,9 +217,14 @@ fn check_replaced_file(etc: &Path, name: &str) -> Option<Finding> {
             "{etc}/sysconfig/{name} overrides the options in {etc}/default/{name} and omits the following: {lost}"
         ),
         by_hand(format!(
-            "move the options that you need to {etc}/sysconfig/{name}, delete the others, then run systemctl restart {name}"
+            "move the options that you need to {etc}/sysconfig/{name}, delete the others, then {}",
+            restart(name)
         )),
     ))
+}
+
+fn restart(name: &str) -> String {
+    Supervisor::find().advice("restart", name)
 }
 
 #[cfg(test)]

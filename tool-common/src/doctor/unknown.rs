@@ -59,6 +59,13 @@ pub fn without_report(daemon: &str, fault: &Failed) -> Finding {
         ));
     }
     let supervisor = Supervisor::find();
+    let log = |filter| {
+        if supervisor.is_unknown(daemon) {
+            "its log".to_owned()
+        } else {
+            supervisor.log_command(filter, daemon)
+        }
+    };
     if let Failed::Connect(error) = fault {
         if is_denied(error) {
             return no_permission(daemon);
@@ -68,20 +75,25 @@ pub fn without_report(daemon: &str, fault: &Failed) -> Finding {
                 Code::DaemonStopped,
                 format!("Cannot connect to {daemon}: {}", Plain(error)),
                 by_hand(format!(
-                    "run {} (if that fails, {} shows why)",
-                    supervisor.command("start", daemon),
-                    supervisor.log_command("-t", daemon)
+                    "{} (if that fails, {} shows why)",
+                    supervisor.advice("start", daemon),
+                    log("-t")
                 )),
             );
         }
     }
     let reason = fault.to_string();
+    let verb = if supervisor.is_unknown(daemon) {
+        "read"
+    } else {
+        "run"
+    };
     Finding::warning(
         Code::CheckFailed,
         format!("Cannot read the status of {daemon}: {}", reason.trim_end()),
         by_hand(format!(
-            "run {} to see whether the daemon has hung or failed",
-            supervisor.log_command("-u", daemon)
+            "{verb} {} to see whether the daemon has hung or failed",
+            log("-u")
         )),
     )
 }
