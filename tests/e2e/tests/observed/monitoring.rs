@@ -137,4 +137,11 @@ fn missing_permission_is_not_a_stopped_daemon() {
         "{text}"
     );
     assert_eq!(code, Some(3));
+    // Another group of the socket would not help, because it cannot enter the directory.
+    assert!(
+        text.ends_with("run the check as root, for example with sudo\n"),
+        "{text}"
+    );
+    let (text, _) = check("qnetd-tool", &socket, &["--qnetd"]).unwrap();
+    assert!(text.starts_with("OK: "), "{text}");
 }
