@@ -35,10 +35,6 @@ jobs:
           # Earlier releases are built from their commits.
           fetch-depth: 0
       - run: git config --global --add safe.directory "$PWD"
-      # xtask would otherwise compile these tools.
-      - uses: taiki-e/install-action@v2
-        with:
-          tool: cargo-nextest,cargo-deny,cargo-semver-checks
       - run: cargo xtask nightly ${{ matrix.stage }}
       - if: always()
         run: tar --ignore-failed-read -czf logs.tar.gz target/test-logs target/nextest fuzz/artifacts

@@ -28,11 +28,8 @@ pub(crate) fn check(root: &Path) -> Outcome {
 
 /// Checks licences and sources of all crates with `cargo deny`, before a release.
 pub(crate) fn check_rules(root: &Path) -> Outcome {
-    let checked = output(root, env!("CARGO"), &[&["deny"], &RULES[..]].concat());
-    let install = "if it is missing: cargo install --locked cargo-deny";
-    checked
-        .map(|_| ())
-        .map_err(|error| format!("{error}; {install}"))
+    crate::setup::install_tool(root, "deny")?;
+    output(root, env!("CARGO"), &[&["deny"], &RULES[..]].concat()).map(drop)
 }
 
 /// Compares the lines `NAME vVERSION` of `cargo tree` with the first column of the table.

@@ -1,7 +1,7 @@
 //! `cargo xtask library`: compares the public items of `libqdevice` with a release, by cargo-semver-checks.
 
-use crate::machine::succeeds;
 use crate::run::{Outcome, lines_of, output};
+use crate::setup;
 use std::path::Path;
 use std::process::Command;
 
@@ -38,12 +38,7 @@ struct Break {
 
 /// Fails if the library has a forbidden break since a release, by default the latest one.
 pub(crate) fn check(root: &Path, release: Option<&str>) -> Outcome {
-    if !succeeds("cargo-semver-checks", &["--version"]) {
-        return Err(
-            "cargo-semver-checks is missing. Fix: cargo install --locked cargo-semver-checks"
-                .into(),
-        );
-    }
+    setup::install_tool(root, "semver-checks")?;
     let latest = latest_release(root)?;
     let release = release.unwrap_or(&latest);
     let mut command = Command::new(env!("CARGO"));

@@ -52,7 +52,7 @@ enum Task {
     Build,
     /// Check formatting, lints, layers, file sizes and more; no set-up, no tests
     Gates,
-    /// Compare the public items of libqdevice with a release (needs cargo-semver-checks)
+    /// Compare the public items of libqdevice with a release (installs cargo-semver-checks)
     Library {
         /// Commit of the release [default: the latest one]
         release: Option<String>,
@@ -81,7 +81,7 @@ enum Task {
         /// Key of gpg; docs/reference/repository.md shows how to create it
         key: String,
     },
-    /// Build the files that a release publishes, in target/release-files, and install from them (needs root and cargo-deny)
+    /// Build the files that a release publishes, in target/release-files, and install from them (needs root)
     Release(ReleaseOptions),
     /// Install the packages that the tests and the demo need; without root, list them
     Setup,

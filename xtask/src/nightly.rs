@@ -54,9 +54,7 @@ impl Options {
 /// Runs or lists the selected tests. A failed stage does not stop the others.
 pub(crate) fn run(root: &Path, options: &Options) -> Outcome {
     setup::install_or_name(&[setup::BUILD])?;
-    if !machine::succeeds(env!("CARGO"), &["nextest", "--version"]) {
-        crate::run::cargo(root, &["install", "cargo-nextest"])?;
-    }
+    setup::install_tool(root, "nextest")?;
     let names: Vec<String> = options.names.iter().flat_map(|name| expand(name)).collect();
     // A misspelt name must fail before the long builds and the earlier stages.
     for name in names.iter().filter(|name| !is_stage(name)) {

@@ -190,6 +190,13 @@ pub(crate) fn install_or_name(needs: &[&[Need]]) -> Outcome {
     })
 }
 
+/// Compiles the pinned version of a cargo command, unless cargo already has that command.
+pub(crate) fn install_tool(root: &Path, name: &str) -> Outcome {
+    let mut script = Command::new(root.join("xtask/install-tool"));
+    script.arg(name).env("CARGO", env!("CARGO"));
+    status_of(script, &format!("installing cargo-{name}"))
+}
+
 /// Returns the packages that are not installed.
 pub(crate) fn missing(needs: &[&[Need]]) -> Vec<&'static str> {
     needs

@@ -22,14 +22,10 @@ const SOURCE: &[(&str, &str)] = &[
         "releases-programs",
         "for it in $(ls tests/released/reports); do tests/released/beside.sh $it; done",
     ),
-    (
-        "library",
-        "cargo semver-checks --version || cargo install --locked cargo-semver-checks
-        cargo xtask library",
-    ),
+    ("library", "cargo xtask library"),
     (
         "advisories",
-        "cargo deny --version || cargo install --locked cargo-deny
+        "xtask/install-tool deny
         cargo deny check advisories",
     ),
     // All four pairings on databases that NSS's certutil has created.
