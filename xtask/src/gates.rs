@@ -32,6 +32,7 @@ const OF_SOURCES: &[Gate] = &[
     gate("formatting", &[env!("CARGO"), "fmt"], formatting),
     gate("units", &["systemd-analyze"], packaging::check_units),
     gate("types of the Cockpit pages", &["tsc"], cockpit_types),
+    gate("workflows", &["actionlint"], workflows),
     gate("take-back patches", &["patch"], take_back::check),
     gate("layers", &[], layers::check),
     gate("files in circles", &[], circles::check),
@@ -89,6 +90,12 @@ fn cockpit_types(root: &Path) -> Outcome {
     let mut tsc = Command::new("tsc");
     tsc.current_dir(root).args(["-p", "cockpit/jsconfig.json"]);
     run::status_of(tsc, "tsc")
+}
+
+fn workflows(root: &Path) -> Outcome {
+    let mut actionlint = Command::new("actionlint");
+    actionlint.current_dir(root);
+    run::status_of(actionlint, "actionlint")
 }
 
 fn pure_core(root: &Path) -> Outcome {

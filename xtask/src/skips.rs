@@ -9,6 +9,7 @@ const EXPECTED: &[&str] = &[
     "COCKPIT_PICTURES is not set",
     "beside.sh",
     // No package provides these.
+    "actionlint is not installed",
     "IPv6 is not available",
     "this version of NSS no longer knows the old format",
 ];
