@@ -145,31 +145,43 @@ fn strip_crate(folder: &Path) -> Outcome {
     )
 }
 
-/// Writes the date of the commit into debian/changelog, and the version and the crates into the rpm spec file.
+/// Writes `debian/changelog` with the date of the commit, and creates `debian/watch` and the rpm spec file from their templates.
 ///
-/// The spec must not read them from the tarball: `dnf builddep` and `rpmlint` parse it without its sources.
+/// The spec must not read its values from the tarball: `dnf builddep` and `rpmlint` parse it without its sources.
 fn fill_in(tree: &Path, version: &str, date: &str, crates: &[Crate]) -> Outcome {
     let package = package_version(version);
+    let control = files::read(&tree.join("debian/control"))?;
+    let field = |name: &str| {
+        control
+            .lines()
+            .find_map(|line| line.strip_prefix(name))
+            .map(str::trim)
+            .ok_or_else(|| format!("debian/control: no line starts with {name}"))
+    };
+    let maintainer = field("Maintainer:")?;
+    let homepage = field("Homepage:")?.trim_end_matches('/');
     write(
         &tree.join("debian/changelog"),
         &format!(
             "corosync-qdevice ({package}-1) unstable; urgency=medium\n\n  * See CHANGELOG.md.\n\n \
-             -- {MAINTAINER}  {date}\n"
+             -- {maintainer}  {date}\n"
         ),
     )?;
-    let spec = tree.join("rpm/corosync-qdevice.spec");
-    let template = spec.with_extension("spec.in");
-    let text = fs::read_to_string(&template).map_err(|e| format!("{}: {e}", template.display()))?;
     let provides = |one: &Crate| {
         let (name, version) = (&one.name, package_version(&one.version));
         format!("Provides:       bundled(crate({name})) = {version}")
     };
     let bundled: Vec<String> = crates.iter().map(provides).collect();
-    let text = text.replace("@BUNDLED_CRATES@", &bundled.join("\n"));
-    write(&spec, &text.replace("@VERSION@", &package))
+    for name in ["debian/watch", "rpm/corosync-qdevice.spec"] {
+        let text = files::read(&tree.join(format!("{name}.in")))?
+            .replace("@BUNDLED_CRATES@", &bundled.join("\n"))
+            .replace("@VERSION@", &package)
+            .replace("@MAINTAINER@", maintainer)
+            .replace("@HOMEPAGE@", homepage);
+        write(&tree.join(name), &text)?;
+    }
+    Ok(())
 }
-
-const MAINTAINER: &str = "Corosync Qdevice maintainers <corosync-qdevice@packages.invalid>";
 
 const SOURCES: &str = "
 [source.crates-io]
@@ -203,6 +215,29 @@ fn shell(folder: &Path, script: &str) -> Outcome {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn takes_addresses_from_debian_control() {
+        let tree = tempfile::tempdir().unwrap();
+        let path = |name| tree.path().join(name);
+        for name in ["debian/watch.in", "rpm/corosync-qdevice.spec.in"] {
+            fs::create_dir(path(name).parent().unwrap()).unwrap();
+            fs::copy(crate::workspace_root().join(name), path(name)).unwrap();
+        }
+        let control = "Maintainer: A <a@example.org>\nHomepage: https://example.org/q/\n";
+        fs::write(path("debian/control"), control).unwrap();
+        fill_in(tree.path(), "1.0-rc.1", "today", &[]).unwrap();
+        for (name, expected) in [
+            ("debian/changelog", " -- A <a@example.org>  today"),
+            ("debian/watch", "\nhttps://example.org/q/ "),
+            ("rpm/corosync-qdevice.spec", " https://example.org/q\n"),
+            ("rpm/corosync-qdevice.spec", "A <a@example.org> - 1.0~rc.1"),
+        ] {
+            let text = fs::read_to_string(path(name)).unwrap();
+            assert!(text.contains(expected), "{text}");
+            assert!(!text.contains(".invalid"), "{text}");
+        }
+    }
 
     #[test]
     fn removes_binaries_and_their_checksums() {
