@@ -13,7 +13,7 @@ build=$work/build-root/build
 mkdir "$build"
 mv "$files" "$build/files"
 cp "$tarball" "$bill" "$build/files"
-say "Pack the container images"
+say "Pack the source rpm and the container images"
 in_build_root sh -eu <<'SCRIPT'
 cd /build
 mkdir source
@@ -23,6 +23,9 @@ SOURCE_DATE_EPOCH=$(stat -c %Y source/Cargo.toml)
 export SOURCE_DATE_EPOCH
 same_times() { find "$1" -exec touch -h -d "@$SOURCE_DATE_EPOCH" {} +; }
 umask 022
+rpmbuild --quiet -bs --load source/rpm/macros --define '_topdir /build/rpm' --define '_sourcedir /build/files' --define '_srcrpmdir /build/files' \
+    --define '_buildhost localhost' --define 'use_source_date_epoch_as_buildtime 1' --define 'clamp_mtime_to_source_date_epoch 1' \
+    source/rpm/corosync-qdevice.spec
 time=$(date -u -d "@$SOURCE_DATE_EPOCH" +%FT%TZ)
 name=$(basename files/*.tar.xz .tar.xz)
 name=corosync-qnetd-${name#corosync-qdevice-}
