@@ -134,6 +134,7 @@ pub(crate) const SIGNING: &[Need] = &[
 pub(crate) const DEB_TRIALS: &[Need] = &[
     program("python3", "python3"),
     program("ip", "iproute2"),
+    program("curl", "curl"),
     program("readelf", "binutils"),
     program("rsync", "rsync"),
 ];
