@@ -20,7 +20,7 @@ jobs:
     timeout-minutes: 45
     steps:
       - run: dnf install -y git-core
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
       - name: Enable the repository that has corosync
         if: startsWith(matrix.image, 'almalinux')
         run: dnf install -y dnf-plugins-core && dnf config-manager --set-enabled highavailability
@@ -37,7 +37,7 @@ jobs:
       DEBIAN_FRONTEND: noninteractive
     steps:
       - run: apt-get update && apt-get install -y ca-certificates git
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
       - name: Install Rust with the command that the build proposes
         run: |
           dist/build-deb 2>&1 | tee /tmp/refusal

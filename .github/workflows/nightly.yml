@@ -30,7 +30,7 @@ jobs:
       options: --privileged --init
     timeout-minutes: ${{ matrix.stage == 'search' && 360 || 120 }}
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
           # Earlier releases are built from their commits.
           fetch-depth: 0
@@ -39,7 +39,7 @@ jobs:
       - if: always()
         run: tar --ignore-failed-read -czf logs.tar.gz target/test-logs target/nextest fuzz/artifacts
       - if: always()
-        uses: actions/upload-artifact@v4
+        uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
         with:
           name: logs-${{ matrix.stage }}
           path: logs.tar.gz
