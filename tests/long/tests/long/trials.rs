@@ -29,6 +29,8 @@ pub(crate) fn all() -> Result<Vec<Test>> {
             "quick" => (Stage::Ci, "installed", r#""$BUILT""#),
             "cluster_tools" | "crmsh" | "guides" | "questions" => (Stage::Guides, script, ""),
             "archive" | "compose" | "container" => (Stage::Containers, script, ""),
+            // sid changes daily, so it must not block a release.
+            "sid" => (Stage::Search, script, ""),
             _ => (Stage::Packages, script, ""),
         };
         for trial in names_in(&fs::read_to_string(entry.path())?) {
