@@ -101,9 +101,9 @@ fn run(case: &Case) -> Result<(), String> {
         return Err(format!("the results are {results}\n{}", logs.join("\n")));
     }
     if results.starts_with('+') && results != "++++" {
-        let cause = case.cause.ok_or("the line has no cause")?;
+        let expected = case.cause.ok_or("the line has no cause")?;
         let log: Vec<&str> = lines("log ours-ours: ").collect();
-        if !log.iter().any(|line| line.contains(cause)) {
+        if !log.iter().any(|line| line.contains(expected)) {
             return Err(format!("the log lacks the cause:\n{}", log.join("\n")));
         }
     }
