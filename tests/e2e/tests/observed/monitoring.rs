@@ -142,6 +142,7 @@ fn missing_permission_is_not_a_stopped_daemon() {
         text.ends_with("run the check as root, for example with sudo\n"),
         "{text}"
     );
+    // Root gets an answer, which is a warning because the arbiter of the test listens on loopback.
     let (text, _) = check("qnetd-tool", &socket, &["--qnetd"]).unwrap();
-    assert!(text.starts_with("OK: "), "{text}");
+    assert!(text.contains("corosync-qnetd is listening on"), "{text}");
 }
