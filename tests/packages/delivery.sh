@@ -121,6 +121,7 @@ relayed() { grep -h '^{.*"source":"qdevice"' "$SB_DIR"/node3/upper/var/mail/* | 
 # node1 starts alone, as one of four nodes with names of 30 letters.
 long_names() {
     local conf=/etc/corosync/corosync.conf name=production-database-in-berlin id
+    forget_history
     step node2 'systemctl stop corosync'
     step node1 "systemctl stop corosync; cp $conf /root/two-nodes; sed -i 's/name: node/name: $name/' $conf"
     step server 'systemctl stop corosync-qnetd'
