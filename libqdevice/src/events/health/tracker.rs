@@ -221,6 +221,11 @@ impl Tracker {
             self.troubled_since = None;
             self.grace_until = self.grace_until.min(now);
         }
+        for entry in &mut self.entries {
+            if entry.fails_at(self.grace_until).is_some_and(|at| at <= now) {
+                entry.record_failure();
+            }
+        }
         let is_first_ok = self.level == HealthLevel::Starting && self.troubled_since.is_none();
         let is_due = is_first_ok || self.event_due_at().is_some_and(|at| at <= now);
         let announcement = if is_due { self.announce(now) } else { None };
@@ -249,9 +254,6 @@ impl Tracker {
                 self.changed_at = now;
             }
             entry.observe(now, found.map(|(_, urgency)| *urgency));
-            if entry.fails_at(self.grace_until).is_some_and(|at| at <= now) {
-                entry.record_failure();
-            }
         }
     }
 

@@ -119,7 +119,8 @@ fn wait_for_held_all_clears(world: &mut World) {
 
 #[test]
 fn lasting_problems_are_announced_and_cleared() {
-    for seed in seeds() {
+    // In the last history, the end of the grace period makes a failure due.
+    for seed in seeds().chain([5002]) {
         let (mut world, mut dice) = (World::healthy(), SplitMix64::new(seed));
         for _ in 0..4 {
             for _ in 0..dice.below(10) {
