@@ -8,6 +8,7 @@ const EXPECTED: &[&str] = &[
     // `cargo xtask nightly` runs these.
     "COCKPIT_PICTURES is not set",
     "beside.sh",
+    "takes minutes, and runs in the release check",
     // No package provides these.
     "actionlint is not installed",
     "IPv6 is not available",
