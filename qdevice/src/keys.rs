@@ -3,8 +3,7 @@
 use chrono::Utc;
 use libqdevice::base::{ClusterName, TlsSupport};
 use libqdevice::certs::{
-    Anchors, CertError, Credential, Identity, Role, Side, certified_names, enrol_command,
-    with_database,
+    Anchors, CertError, Credential, Identity, Side, certified_names, enrol_command, with_database,
 };
 use libqdevice::client::{ClientConfig, QdeviceSettings};
 use libqdevice::events::Event;
@@ -76,23 +75,13 @@ impl KeySource {
                 None
             }
         };
-        let anchors = identity
-            .anchors
-            .in_use()
-            .into_iter()
-            .map(|anchor| Lifetime::of(anchor, Role::Authority, Side::Node));
-        let certificate = own.as_ref().map(|own| &own.certificate);
-        let lifetime = certificate.map(|own| Lifetime::of(own, Role::Cluster, Side::Node));
-        let lifetimes: Vec<_> = anchors.chain(lifetime).collect();
+        let lifetimes = Lifetime::in_use(&identity.anchors, own.as_ref(), Side::Node);
         let value = NodeKeys {
             connector: Connector::new(own.as_ref(), &identity.anchors, &self.server_name)?,
             certificates: lifetimes.iter().filter_map(Lifetime::report).collect(),
         };
-        Ok(Loaded {
-            value,
-            lifetimes,
-            fault: None,
-        })
+        let lifetimes = Ok(lifetimes);
+        Ok(Loaded { value, lifetimes })
     }
 
     /// Reads the certificate database at the start of the daemon.
@@ -100,16 +89,11 @@ impl KeySource {
         let dir = self.dir.clone();
         // A reload never replaces certificates by none.
         let may_be_empty = AtomicBool::new(self.tls == TlsSupport::Supported);
-        let load =
-            Arc::new(
-                move || match (self.load(), may_be_empty.swap(false, Ordering::Relaxed)) {
-                    (Err(error @ CertError::NoAnchor { .. }), true) => {
-                        self.without_authority(&error)
-                    }
-                    (loaded, _) => loaded,
-                },
-            );
-        Follower::begin(dir, Side::Node, load)
+        let load = move || match (self.load(), may_be_empty.swap(false, Ordering::Relaxed)) {
+            (Err(error @ CertError::NoAnchor { .. }), true) => self.without_authority(&error),
+            (loaded, _) => loaded,
+        };
+        Follower::begin(dir, Side::Node, Arc::new(load))
     }
 
     /// Returns keys that trust no server. As in the C program, `tls: on` then works with a server that has no TLS.
@@ -123,12 +107,8 @@ impl KeySource {
             connector: Connector::new(None, &Anchors::default(), &self.server_name)?,
             certificates: Vec::new(),
         };
-        let lifetimes = Vec::new();
-        Ok(Loaded {
-            value,
-            lifetimes,
-            fault: None,
-        })
+        let lifetimes = Ok(Vec::new());
+        Ok(Loaded { value, lifetimes })
     }
 
     /// Warns if the certificate is for another cluster.

@@ -3,7 +3,7 @@ use crate::handshakes::HandshakePool;
 use chrono::Utc;
 use libqdevice::base::{Fingerprint, TlsSupport};
 use libqdevice::certs::{
-    CertError, DenyList, Identity, Role, Side, issued_by, key_number, read_deny_list,
+    CertError, DenyList, Identity, Side, issued_by, key_number, read_deny_list,
 };
 use libqdevice::io::log::tell;
 use libqdevice::report::Certificate;
@@ -30,8 +30,6 @@ pub(crate) struct KeySource {
     pub(crate) dir: PathBuf,
     nickname: String,
     ask: ClientCertificate,
-    /// Certificates that the last loaded list revokes.
-    revoked: Mutex<BTreeSet<Fingerprint>>,
     /// Keys that were loaded last.
     last: Mutex<Option<Keys>>,
 }
@@ -51,7 +49,6 @@ impl KeySource {
             dir: cli.settings.nss_db_dir.clone().into(),
             nickname: cli.settings.cert_nickname.clone(),
             ask,
-            revoked: Mutex::default(),
             last: Mutex::default(),
         })
     }
@@ -61,38 +58,35 @@ impl KeySource {
     /// Revocations take effect even if the database cannot be read again, as happens after an upgrade of NSS.
     pub(crate) fn load(&self) -> Result<Loaded<Keys>, CertError> {
         let mut last = self.last.lock().unwrap_or_else(PoisonError::into_inner);
-        let error = match self.load_all() {
-            Ok(loaded) => {
-                *last = Some(loaded.value.clone());
-                return Ok(loaded);
-            }
-            Err(error) => error,
+        let none = BTreeSet::new();
+        let revoked = last.as_ref().map_or(&none, |keys| &keys.revoked);
+        let loaded = match (self.load_all(revoked), last.clone()) {
+            (Err(error), Some(keys)) => self.add_revocations(keys, error)?,
+            (loaded, _) => loaded?,
         };
-        let Some(keys) = last.as_mut() else {
-            return Err(error);
-        };
-        let Ok(mut denied) = read_deny_list(&self.dir) else {
-            return Err(error);
+        *last = Some(loaded.value.clone());
+        Ok(loaded)
+    }
+
+    /// Returns the old keys with further revoked certificates, or the `error` of the database if there are none.
+    fn add_revocations(&self, mut keys: Keys, error: CertError) -> Result<Loaded<Keys>, CertError> {
+        let mut denied = match read_deny_list(&self.dir) {
+            Ok(denied) if !denied.fingerprints().is_subset(&keys.revoked) => denied,
+            Ok(_) | Err(_) => return Err(error),
         };
         // The list may be missing together with the database, so no certificate becomes valid again.
         denied.reject(&keys.revoked);
-        if *denied.fingerprints() == keys.revoked {
-            return Err(error);
-        }
         keys.revoked.clone_from(denied.fingerprints());
         keys.acceptor.deny(denied);
-        let mut revoked = self.revoked.lock().unwrap_or_else(PoisonError::into_inner);
-        revoked.clone_from(&keys.revoked);
         Ok(Loaded {
-            value: keys.clone(),
-            lifetimes: Vec::new(),
-            fault: Some(error),
+            value: keys,
+            lifetimes: Err(error),
         })
     }
 
-    fn load_all(&self) -> Result<Loaded<Keys>, CertError> {
+    fn load_all(&self, revoked: &BTreeSet<Fingerprint>) -> Result<Loaded<Keys>, CertError> {
         let identity = Identity::load(&self.dir, &self.nickname, Side::Server, Utc::now())?;
-        let denied = self.deny_list()?;
+        let denied = self.deny_list(revoked)?;
         let own = identity.own?;
         warn_without_trust(identity.anchor_source, &self.dir);
         if identity.anchors.is_empty() && self.ask == ClientCertificate::Required {
@@ -106,13 +100,7 @@ impl KeySource {
             .map(|issuer| &issuer.certificate)
             .or(is_self_signed.then_some(&own.certificate));
         let server_identity = issuer.and_then(|issuer| key_number(issuer).ok());
-        let anchors = identity
-            .anchors
-            .in_use()
-            .into_iter()
-            .map(|anchor| Lifetime::of(anchor, Role::Authority, Side::Server));
-        let lifetime = Lifetime::of(&own.certificate, Role::Server, Side::Server);
-        let lifetimes: Vec<_> = anchors.chain([lifetime]).collect();
+        let lifetimes = Lifetime::in_use(&identity.anchors, Some(&own), Side::Server);
         let certificates = lifetimes.iter().filter_map(Lifetime::report).collect();
         let revoked = denied.fingerprints().clone();
         let acceptor = Acceptor::new(&own, &identity.anchors, denied, self.ask)?;
@@ -123,23 +111,20 @@ impl KeySource {
                 identity: server_identity,
                 certificates,
             },
-            lifetimes,
-            fault: None,
+            lifetimes: Ok(lifetimes),
         })
     }
 
     /// Reads the list of revoked certificates.
     ///
-    /// An invalid line must not stop the server for all clusters. It may have been valid before, so
-    /// certificates stay revoked until the whole list is valid again.
-    fn deny_list(&self) -> Result<DenyList, CertError> {
+    /// An invalid line must not stop the server for all clusters. It may have been valid before, so the
+    /// certificates in `revoked` stay revoked until the whole list is valid again.
+    fn deny_list(&self, revoked: &BTreeSet<Fingerprint>) -> Result<DenyList, CertError> {
         let mut denied = read_deny_list(&self.dir)?;
-        let mut revoked = self.revoked.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(fault) = denied.fault(&self.dir.join(DenyList::FILE)) {
             tell!(Error, "Some revoked certificates may be accepted: {fault}");
-            denied.reject(&revoked);
+            denied.reject(revoked);
         }
-        revoked.clone_from(denied.fingerprints());
         Ok(denied)
     }
 }
@@ -165,13 +150,14 @@ mod tests {
             dir: dir.path().to_owned(),
             nickname: String::new(),
             ask: ClientCertificate::Required,
-            revoked: Mutex::default(),
             last: Mutex::default(),
         };
         let [one, two, three] = [1, 2, 3].map(|byte| Fingerprint([byte; 32]));
-        let revoked = |text: String| {
+        let mut last = BTreeSet::new();
+        let mut revoked = |text: String| {
             fs::write(source.dir.join(DenyList::FILE), text).unwrap();
-            let list = source.deny_list().unwrap();
+            let list = source.deny_list(&last).unwrap();
+            last.clone_from(list.fingerprints());
             [one, two, three].map(|certificate| list.contains(&certificate))
         };
         assert_eq!(revoked(format!("{one}\n{two}\n")), [true, true, false]);

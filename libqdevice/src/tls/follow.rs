@@ -1,4 +1,4 @@
-use super::lifetime::{Ending, Lifetime};
+use super::lifetime::Lifetime;
 use super::watch::Watch;
 use crate::base::Level;
 use crate::certs::{AnchorSource, CertError, Side, with_database};
@@ -18,10 +18,8 @@ use tokio::time::{Instant, timeout_at};
 pub struct Loaded<T> {
     /// Keys and certificates in the form that the daemon needs.
     pub value: T,
-    /// Certificates to monitor for expiry.
-    pub lifetimes: Vec<Lifetime>,
-    /// Reason why `value` still has the old certificates, although its other parts are new.
-    pub fault: Option<CertError>,
+    /// Certificates to monitor for expiry, or the reason why `value` still has the old ones, although its other parts are new.
+    pub lifetimes: Result<Vec<Lifetime>, CertError>,
 }
 
 /// Warns if no CA in the database in `dir` is marked as trusted.
@@ -58,14 +56,12 @@ impl<T: Send + 'static> Follower<T> {
     pub fn begin(dir: PathBuf, side: Side, load: Arc<Load<T>>) -> Result<(T, Self), CertError> {
         // The watch starts before loading, so that changes made meanwhile cause a reload.
         let watch = Watch::new(&dir);
-        let Loaded {
-            value, lifetimes, ..
-        } = load()?;
+        let Loaded { value, lifetimes } = load()?;
         let follower = Self {
             watch,
             dir,
             side,
-            lifetimes,
+            lifetimes: lifetimes?,
             load,
             news: None,
             last_fault: None,
@@ -146,32 +142,21 @@ impl<T: Send + 'static> Follower<T> {
     async fn reload(&mut self) -> Option<T> {
         let load = Arc::clone(&self.load);
         let loaded = tokio::task::spawn_blocking(move || load()).await.ok()?;
-        match loaded {
-            Ok(Loaded {
-                value,
-                fault: Some(error),
-                ..
-            }) => {
-                self.report_fault(&error);
-                Some(value)
-            }
-            Ok(Loaded {
-                value,
-                lifetimes,
-                fault: None,
-            }) => {
+        let (value, lifetimes) = match loaded {
+            Ok(loaded) => (Some(loaded.value), loaded.lifetimes),
+            Err(error) => (None, Err(error)),
+        };
+        match lifetimes {
+            Ok(lifetimes) => {
                 self.lifetimes = lifetimes;
                 self.last_fault = None;
                 let directory = self.dir.display().to_string();
                 let event = EventKind::CertificatesReloaded { directory }.into();
                 self.report(Level::Notice, event);
-                Some(value)
             }
-            Err(error) => {
-                self.report_fault(&error);
-                None
-            }
+            Err(error) => self.report_fault(&error),
         }
+        value
     }
 
     /// Reports that the old certificates stay in use, unless the last reload failed in the same way.
@@ -196,13 +181,9 @@ impl<T: Send + 'static> Follower<T> {
     /// Warns of certificates that expire soon. Returns when to warn again.
     fn warn_of_expiry(&self) -> Instant {
         for ending in self.lifetimes.iter().filter_map(Lifetime::ending) {
-            let Ending {
-                subject,
-                not_after,
-                text,
-            } = ending;
+            let (subject, not_after) = (ending.subject, ending.not_after);
             let event = Event {
-                text: Some(with_database(&text, self.side, &self.dir)),
+                text: Some(with_database(&ending.text, self.side, &self.dir)),
                 ..EventKind::CertificateExpiring { subject, not_after }.into()
             };
             self.report(Level::Warning, event);

@@ -1,5 +1,7 @@
 use super::peer_check::shown_name;
-use crate::certs::{Description, Role, Side, certified_names, renewal_command};
+use crate::certs::{
+    Anchors, Credential, Description, Role, Side, certified_names, renewal_command,
+};
 use crate::report::{Certificate, Moment};
 use openssl::asn1::{Asn1Time, Asn1TimeRef};
 use openssl::error::ErrorStack;
@@ -36,6 +38,19 @@ impl Lifetime {
         }
     }
 
+    /// Returns the expiry of the CAs that a daemon uses, and of its `own` certificate.
+    pub fn in_use(anchors: &Anchors, own: Option<&Credential>, side: Side) -> Vec<Self> {
+        let role = match side {
+            Side::Server => Role::Server,
+            Side::Node => Role::Cluster,
+        };
+        let authorities = anchors.in_use().into_iter();
+        authorities
+            .map(|anchor| Self::of(anchor, Role::Authority, side))
+            .chain(own.map(|own| Self::of(&own.certificate, role, side)))
+            .collect()
+    }
+
     /// Returns a warning if the certificate has expired or expires within 30 days.
     pub fn remark(&self) -> Option<String> {
         // An invalid date does not fail a handshake either, so it causes no warning.
@@ -57,13 +72,10 @@ impl Lifetime {
     /// Returns subject, expiry and warning if the certificate has expired or expires within 30 days.
     pub fn ending(&self) -> Option<Ending> {
         let text = self.remark()?;
-        let Certificate {
-            subject,
-            not_after_ms,
-        } = self.report()?;
+        let report = self.report()?;
         Some(Ending {
-            subject,
-            not_after: i64::try_from(not_after_ms.0 / 1000).ok()?,
+            subject: report.subject,
+            not_after: i64::try_from(report.not_after_ms.0 / 1000).ok()?,
             text,
         })
     }
