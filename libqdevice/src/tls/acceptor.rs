@@ -9,13 +9,12 @@ use crate::certs::{
 };
 use openssl::ssl::{Ssl, SslContext, SslMethod, SslVerifyMode};
 use openssl::x509::X509Ref;
-use std::fmt;
 use std::pin::Pin;
 use std::sync::Arc;
 use tokio_openssl::SslStream;
 
 /// Server side of TLS handshakes.
-#[derive(Clone)]
+#[derive(Debug, Clone)]
 pub struct Acceptor {
     context: SslContext,
     anchors: Arc<Anchors>,
@@ -118,12 +117,4 @@ impl Acceptor {
 /// Whether a certificate is on the deny list. A certificate whose fingerprint cannot be computed counts as denied.
 fn is_denied(leaf: &X509Ref, denied: &DenyList) -> bool {
     fingerprint(leaf).map_or(true, |leaf| denied.contains(&leaf))
-}
-
-impl fmt::Debug for Acceptor {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Acceptor")
-            .field("ask", &self.ask)
-            .finish_non_exhaustive()
-    }
 }

@@ -4,13 +4,12 @@ use super::peer_check::{Dates, PeerCheck, Why};
 use super::transport::{Encrypted, PrefixedStream, Transport};
 use crate::certs::{Anchors, CertError, Credential, Side, certified_names};
 use openssl::ssl::{Ssl, SslContext, SslMethod, SslVerifyMode};
-use std::fmt;
 use std::pin::Pin;
 use std::sync::Arc;
 use tokio_openssl::SslStream;
 
 /// Client side of TLS handshakes.
-#[derive(Clone)]
+#[derive(Debug, Clone)]
 pub struct Connector {
     context: SslContext,
     anchors: Arc<Anchors>,
@@ -107,14 +106,5 @@ impl Connector {
         } else {
             Err(TlsFault::wrong_name(&names, &self.server_name))
         }
-    }
-}
-
-impl fmt::Debug for Connector {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Connector")
-            .field("server_name", &self.server_name)
-            .field("has_certificate", &self.has_certificate)
-            .finish_non_exhaustive()
     }
 }

@@ -3,7 +3,6 @@ use crate::corosync::CsError;
 use libqdevice::client::CmapValue;
 use std::cell::RefCell;
 use std::ffi::{CStr, CString, c_char, c_int, c_void};
-use std::fmt;
 use std::os::fd::BorrowedFd;
 use std::ptr;
 
@@ -11,6 +10,7 @@ use std::ptr;
 ///
 /// While corosync is synchronising a new ring, every method except [`Self::fd`] can block until the synchronisation ends,
 /// which may take half a minute or longer.
+#[derive(Debug)]
 pub struct Cmap {
     functions: CmapFunctions,
     handle: u64,
@@ -154,12 +154,6 @@ impl Drop for Cmap {
     fn drop(&mut self) {
         // SAFETY: the handle is live and not used again.
         unsafe { (self.functions.finalize)(self.handle) };
-    }
-}
-
-impl fmt::Debug for Cmap {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Cmap({:#x})", self.handle)
     }
 }
 

@@ -3,11 +3,11 @@ use crate::corosync::{CsError, Event};
 use libqdevice::base::NodeId;
 use std::cell::RefCell;
 use std::ffi::{c_int, c_void};
-use std::fmt;
 use std::io::IoSlice;
 use std::os::fd::BorrowedFd;
 
 /// Connection to the process groups of corosync.
+#[derive(Debug)]
 pub struct Cpg {
     functions: CpgFunctions,
     handle: u64,
@@ -68,12 +68,6 @@ impl Drop for Cpg {
     fn drop(&mut self) {
         // SAFETY: the handle is live and not used again.
         unsafe { (self.functions.finalize)(self.handle) };
-    }
-}
-
-impl fmt::Debug for Cpg {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Cpg({:#x})", self.handle)
     }
 }
 

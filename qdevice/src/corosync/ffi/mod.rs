@@ -41,7 +41,7 @@ macro_rules! library {
         $(? $newer:ident = $newer_symbol:literal ($($newer_arg:ty),*);)*
     }) => {
         $(#[$doc])*
-        #[derive(Clone, Copy)]
+        #[derive(Debug, Clone, Copy)]
         struct $name {
             $($field: unsafe extern "C" fn($($arg),*) -> std::ffi::c_int,)+
             $($newer: Option<unsafe extern "C" fn($($newer_arg),*) -> std::ffi::c_int>,)*

@@ -5,10 +5,10 @@ use crate::corosync::{CsError, Event};
 use libqdevice::base::{NodeId, NodeInfo, NodeList, NodeState, Quorate, RingId};
 use std::cell::RefCell;
 use std::ffi::{CStr, c_char, c_int, c_uint, c_void};
-use std::fmt;
 use std::os::fd::BorrowedFd;
 
 /// Connection to votequorum.
+#[derive(Debug)]
 pub struct Votequorum {
     functions: VotequorumFunctions,
     handle: u64,
@@ -126,12 +126,6 @@ impl Drop for Votequorum {
     fn drop(&mut self) {
         // SAFETY: the handle is live and not used again.
         unsafe { (self.functions.finalize)(self.handle) };
-    }
-}
-
-impl fmt::Debug for Votequorum {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Votequorum({:#x})", self.handle)
     }
 }
 

@@ -6,7 +6,6 @@
 use crate::corosync::CsError;
 use rustix::event::{EventfdFlags, PollFd, PollFlags, eventfd, poll};
 use rustix::io::{Errno, read, write};
-use std::fmt;
 use std::io;
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::sync::Arc;
@@ -27,6 +26,7 @@ type Job<C> = Box<dyn FnOnce(&mut C) + Send>;
 
 /// Handle of a thread that owns a connection to corosync. After the handle is dropped, the thread
 /// finishes its jobs and ends.
+#[derive(Debug)]
 pub(super) struct ConnectionThread<C> {
     jobs: Option<Sender<Job<C>>>,
     wakeup: Arc<OwnedFd>,
@@ -99,12 +99,6 @@ impl<C> Drop for ConnectionThread<C> {
         // Close the channel first: the thread checks it when it wakes up.
         self.jobs = None;
         wake(&self.wakeup);
-    }
-}
-
-impl<C> fmt::Debug for ConnectionThread<C> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("ConnectionThread").finish_non_exhaustive()
     }
 }
 
