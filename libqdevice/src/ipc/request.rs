@@ -30,27 +30,20 @@ impl QnetdRequest {
     pub fn parse(line: &[u8]) -> Result<Self, RequestError> {
         let mut words = Words::of(line, Quoting::On);
         let command = words.next_word();
-        if command.is_empty() {
-            Err(RequestError::Empty)
-        } else if command.eq_ignore_ascii_case(b"shutdown") {
-            Ok(Self::Shutdown)
-        } else if command.eq_ignore_ascii_case(b"status") {
-            Ok(Self::Status(verbosity(&words.next_word())))
-        } else if command.eq_ignore_ascii_case(b"list") {
-            let (verbosity, cluster) = list_options(words);
-            Ok(Self::List { verbosity, cluster })
-        } else if command.eq_ignore_ascii_case(b"security") {
-            Ok(Self::Security)
-        } else if command.eq_ignore_ascii_case(b"take-over") {
-            let (_, cluster) = list_options(words);
-            cluster.map(Self::TakeOver).ok_or(RequestError::NoCluster)
-        } else if command.eq_ignore_ascii_case(b"forget") {
-            let (_, cluster) = list_options(words);
-            cluster.map(Self::Forget).ok_or(RequestError::NoCluster)
-        } else if command.eq_ignore_ascii_case(b"json") {
-            QnetdJson::parse(&mut words).map(Self::Json)
-        } else {
-            Err(RequestError::Unknown(command))
+        let cluster = |words| list_options(words).1.ok_or(RequestError::NoCluster);
+        match command.to_ascii_lowercase().as_slice() {
+            b"" => Err(RequestError::Empty),
+            b"shutdown" => Ok(Self::Shutdown),
+            b"status" => Ok(Self::Status(verbosity(&words.next_word()))),
+            b"list" => {
+                let (verbosity, cluster) = list_options(words);
+                Ok(Self::List { verbosity, cluster })
+            }
+            b"security" => Ok(Self::Security),
+            b"take-over" => cluster(words).map(Self::TakeOver),
+            b"forget" => cluster(words).map(Self::Forget),
+            b"json" => QnetdJson::parse(&mut words).map(Self::Json),
+            _ => Err(RequestError::Unknown(command)),
         }
     }
 }
@@ -103,34 +96,20 @@ impl QdeviceRequest {
     pub fn parse(line: &[u8]) -> Result<Self, RequestError> {
         let mut words = Words::of(line, Quoting::Off);
         let command = words.next_word();
-        if command.is_empty() {
-            Err(RequestError::Empty)
-        } else if command.eq_ignore_ascii_case(b"shutdown") {
-            Ok(Self::Shutdown)
-        } else if command.eq_ignore_ascii_case(b"status") {
-            Ok(Self::Status(verbosity(&words.next_word())))
-        } else if command.eq_ignore_ascii_case(b"heuristics") {
-            Ok(Self::Heuristics)
-        } else if command.eq_ignore_ascii_case(b"take-over") {
-            if words.next_word().eq_ignore_ascii_case(b"attached") {
-                Ok(Self::TakeOverAttached)
-            } else {
-                Ok(Self::TakeOver)
-            }
-        } else if command.eq_ignore_ascii_case(b"force-quorum") {
-            if words.next_word().eq_ignore_ascii_case(b"attached") {
-                Ok(Self::ForceQuorumAttached)
-            } else {
-                Ok(Self::ForceQuorum)
-            }
-        } else if command.eq_ignore_ascii_case(b"check-force-quorum") {
-            Ok(Self::CheckForceQuorum)
-        } else if command.eq_ignore_ascii_case(b"forget") {
-            Ok(Self::Forget)
-        } else if command.eq_ignore_ascii_case(b"json") {
-            QdeviceJson::parse(&mut words).map(Self::Json)
-        } else {
-            Err(RequestError::Unknown(command))
+        let mut is_attached = || words.next_word().eq_ignore_ascii_case(b"attached");
+        match command.to_ascii_lowercase().as_slice() {
+            b"" => Err(RequestError::Empty),
+            b"shutdown" => Ok(Self::Shutdown),
+            b"status" => Ok(Self::Status(verbosity(&words.next_word()))),
+            b"heuristics" => Ok(Self::Heuristics),
+            b"take-over" if is_attached() => Ok(Self::TakeOverAttached),
+            b"take-over" => Ok(Self::TakeOver),
+            b"force-quorum" if is_attached() => Ok(Self::ForceQuorumAttached),
+            b"force-quorum" => Ok(Self::ForceQuorum),
+            b"check-force-quorum" => Ok(Self::CheckForceQuorum),
+            b"forget" => Ok(Self::Forget),
+            b"json" => QdeviceJson::parse(&mut words).map(Self::Json),
+            _ => Err(RequestError::Unknown(command)),
         }
     }
 }
