@@ -1,6 +1,6 @@
 //! Formats the reports of the daemon as metrics.
 
-use crate::doctor::{Verdict, has_vote};
+use crate::doctor::Verdict;
 use libqdevice::base::Vote;
 use libqdevice::report::{ClusterList, ClusterReport, NodeReport, ServerReport};
 use tool_common::address::is_own_address;
@@ -196,7 +196,7 @@ fn nodes(page: &mut Page, list: &ClusterList) {
         has.add_of(
             cluster,
             &[("node_id", &node.id)],
-            u8::from(has_vote(cluster, node)),
+            u8::from(cluster.has_vote(node)),
         );
     }
     let mut quorate = page.gauge(

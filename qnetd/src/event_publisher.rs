@@ -3,7 +3,7 @@ use libqdevice::base::{Facts, Level, Time};
 use libqdevice::events::{self, ClusterHealth, EventKind, RejectionLimit, server_events};
 use libqdevice::io::log::tell_of;
 use libqdevice::notify;
-use libqdevice::report::{Certificate, Moment};
+use libqdevice::report::Certificate;
 use libqdevice::server::{Event, Notice, Server};
 
 /// Publishes the server's events and receives requests to the hub.
@@ -42,19 +42,6 @@ pub(crate) fn publish(
         if let (Some(cluster), Some(node)) = (&client.cluster, client.node) {
             health.note_clean_stop(cluster, node);
         }
-    }
-}
-
-/// Judges one cluster whose check is due. Logs and publishes a change of its health.
-pub(crate) fn check_health(
-    publisher: &mut EventPublisher,
-    health: &mut ClusterHealth,
-    now: Time,
-    server: &Server,
-) {
-    let report_of = |name: &_| server.cluster_report(name, &|_| Moment::default());
-    if let Some(event) = health.check_next(now, report_of) {
-        publish_health(publisher, event);
     }
 }
 

@@ -247,15 +247,15 @@ impl ClusterReport {
     pub fn missing(&self) -> Vec<NodeId> {
         let version = |node: &NodeReport| node.about.configuration_version;
         let newest = self.nodes.iter().map(version).max().flatten();
-        let missing: BTreeSet<NodeId> = self
+        let configured: BTreeSet<NodeId> = self
             .nodes
             .iter()
             .filter(|node| version(node) == newest)
             .flat_map(|node| &node.configured)
             .map(|node| node.id)
-            .filter(|id| self.nodes.iter().all(|node| node.id != *id))
             .collect();
-        missing.into_iter().collect()
+        let connected = self.nodes.iter().map(|node| node.id).collect();
+        configured.difference(&connected).copied().collect()
     }
 
     /// Whether all connected nodes withhold the vote after `join` or `arbiters set`, whatever this server decides.

@@ -42,7 +42,7 @@ pub(super) fn problems(cluster: &ClusterReport, verdict: &Verdict) -> Vec<Findin
         Some(cause) => vec![cause],
         None => absent_nodes(cluster, &found),
     };
-    let mut findings: Vec<Finding> = split(cluster).into_iter().chain(absent).collect();
+    let mut findings: Vec<Finding> = split(cluster, &found).into_iter().chain(absent).collect();
     let name = cluster.name.escape_debug();
     let ask_node = "run corosync-qdevice-tool doctor on one of its nodes";
     if found.lacks_quorum && worst(&findings) != Severity::Error {
@@ -84,7 +84,7 @@ pub(super) fn problems(cluster: &ClusterReport, verdict: &Verdict) -> Vec<Findin
 }
 
 /// Finds a cluster whose nodes do not all see each other.
-fn split(cluster: &ClusterReport) -> Option<Finding> {
+fn split(cluster: &ClusterReport, found: &ClusterDiagnosis) -> Option<Finding> {
     let mut parts: BTreeMap<&[NodeId], Vec<NodeId>> = BTreeMap::new();
     for node in cluster
         .nodes
@@ -93,7 +93,7 @@ fn split(cluster: &ClusterReport) -> Option<Finding> {
     {
         parts.entry(&node.membership).or_default().push(node.id);
     }
-    if parts.len() < 2 {
+    if found.split_off.is_empty() || parts.len() < 2 {
         return None;
     }
     let parts: Vec<String> = parts

@@ -19,7 +19,7 @@ mod shared_keys;
 mod verdict;
 
 pub(crate) use daemon::DAEMON;
-pub(crate) use verdict::{Verdict, has_vote};
+pub(crate) use verdict::Verdict;
 
 use crate::installed::QNETD;
 use corosync_net_certutil::{Listener, ServerCertificates, check_moved};

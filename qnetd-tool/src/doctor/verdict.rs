@@ -29,7 +29,7 @@ impl Verdict {
         let holders = cluster
             .nodes
             .iter()
-            .filter(|node| has_vote(cluster, node) && !cluster.awaits_nodes);
+            .filter(|node| cluster.has_vote(node) && !cluster.awaits_nodes);
         let serving = holders.clone().filter(|node| node.quorate != Some(false));
         let serving = serving.count();
         let holders = holders.count();
@@ -57,10 +57,6 @@ impl Verdict {
             local_node,
         }
     }
-}
-
-pub(crate) fn has_vote(cluster: &ClusterReport, node: &NodeReport) -> bool {
-    cluster.has_vote(node)
 }
 
 /// Whether a node connects from an address of this machine.

@@ -73,10 +73,12 @@ impl Hub {
     /// Checks the health of up to [`HEALTH_CHECKS`] clusters, sends pending mail, and saves the health file if a save is due.
     pub(crate) fn check_health(&mut self, hooks: &mut HookControl) {
         let (now, publisher) = (clock::now(), &mut self.event_publisher);
-        for _ in 0..HEALTH_CHECKS {
-            event_publisher::check_health(publisher, &mut self.health, now, &self.server);
-        }
         let report_of = |name: &_| self.server.cluster_report(name, &|_| Moment::default());
+        for _ in 0..HEALTH_CHECKS {
+            if let Some(event) = self.health.check_next(now, report_of) {
+                event_publisher::publish_health(publisher, event);
+            }
+        }
         hooks.send_mail(publisher.outbox_mut(), || {
             self.health.troubles(now, report_of)
         });

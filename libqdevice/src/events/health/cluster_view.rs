@@ -34,11 +34,20 @@ impl Departed {
     }
 }
 
+/// The server's contact with the nodes of a cluster.
+pub(super) struct Contact<'a> {
+    /// `None` if no node is connected.
+    pub(super) report: Option<&'a ClusterReport>,
+    pub(super) found: ClusterDiagnosis,
+    /// Whether the last node to disconnect has stopped its daemon cleanly.
+    pub(super) is_shut_down: bool,
+}
+
 pub(super) struct ClusterView<'a> {
     pub(super) name: &'a ClusterName,
     /// `None` if no node is connected.
     pub(super) report: Option<&'a ClusterReport>,
-    pub(super) found: ClusterDiagnosis,
+    pub(super) found: &'a ClusterDiagnosis,
     /// The latest one comes last.
     pub(super) departed: &'a [Departed],
     /// Whether a node has lost its quorum since the last check.
@@ -75,7 +84,7 @@ impl ClusterView<'_> {
     }
 
     fn of_nodes(&self, now: Time, tracker: &Tracker) -> Vec<(Problem, Urgency)> {
-        let (found, mut problems) = (&self.found, Vec::new());
+        let (found, mut problems) = (self.found, Vec::new());
         let if_new = |urgency| {
             if self.has_loss {
                 urgency

@@ -1,13 +1,16 @@
 //! Health events of the server, for each of its clusters.
 
+use super::cluster_view::Contact;
 use super::tracker::{BOOT, StoredProblems};
 use super::troubles::Troubles;
 use super::urgency::{Departure, RECONNECTING};
-use super::watched::{Contact, Watched};
+use super::watched::Watched;
 use crate::base::{ClusterName, Millis, NodeId, Time};
 use crate::events::{Event, EventKind};
 use crate::report::checks::Finding;
-use crate::report::{ClusterReport, HealthLevel, LostCluster, Moment, UnstableCluster};
+use crate::report::{
+    ClusterDiagnosis, ClusterReport, HealthLevel, LostCluster, Moment, UnstableCluster,
+};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem::take;
@@ -187,9 +190,13 @@ impl ClusterHealth {
                 let report = report_of(name);
                 let contact = Contact {
                     report: report.as_ref(),
+                    found: report
+                        .as_ref()
+                        .map(ClusterDiagnosis::of)
+                        .unwrap_or_default(),
                     is_shut_down: self.lost.get(name).is_some_and(|loss| loss.is_shut_down),
                 };
-                self.clusters[name].event(tracker.summary(now), name, contact)
+                self.clusters[name].event(tracker.summary(now), name, &contact)
             }),
         }
     }
@@ -292,9 +299,10 @@ impl ClusterHealth {
         let before = (watched.is_known(), watched.tracker().stored());
         let contact = Contact {
             report,
+            found: report.map(ClusterDiagnosis::of).unwrap_or_default(),
             is_shut_down,
         };
-        let (event, unstable) = watched.check(now, name, contact);
+        let (event, unstable) = watched.check(now, name, &contact);
         self.is_changed |= before != (watched.is_known(), watched.tracker().stored());
         match unstable {
             Some(finding) => self.unstable.insert(name.clone(), finding),

@@ -165,14 +165,8 @@ impl NodeHealth {
         let is_first = self.tracker.is_none();
         let mut tracker = self.tracker.take().unwrap_or_else(|| {
             let is_own = self.stored.is_of(&report.cluster, report.node);
-            Tracker::new(
-                now,
-                if is_own {
-                    self.stored.open.clone()
-                } else {
-                    None
-                },
-            )
+            let open = if is_own { &self.stored.open } else { &None };
+            Tracker::new(now, open.clone())
         });
         self.peers.set_absent(now, &report.absent());
         let view = self.view(report);

@@ -1,6 +1,6 @@
 //! The server's observations of one cluster.
 
-use super::cluster_view::{ClusterView, Departed, is_hidden};
+use super::cluster_view::{ClusterView, Contact, Departed, is_hidden};
 use super::message::{event, last_event, unstable_finding};
 use super::tracker::{Announcement, BOOT, StoredProblems, Tracker};
 use super::urgency::{Departure, RECONNECTING};
@@ -9,7 +9,7 @@ use crate::base::{
 };
 use crate::events::{Event, EventKind};
 use crate::report::checks::Finding;
-use crate::report::{ClusterDiagnosis, ClusterReport, HealthLevel, Problem};
+use crate::report::{HealthLevel, Problem};
 use std::collections::BTreeSet;
 
 #[derive(Debug)]
@@ -28,15 +28,6 @@ pub(super) struct Watched {
     is_known: bool,
     /// Whether the cluster has changed since the last check, or is in a split that has not cost any node its vote yet.
     is_in_doubt: bool,
-}
-
-/// The server's contact with the nodes of a cluster.
-#[derive(Clone, Copy)]
-pub(super) struct Contact<'a> {
-    /// `None` if no node is connected.
-    pub(super) report: Option<&'a ClusterReport>,
-    /// Whether the last node to disconnect has stopped its daemon cleanly.
-    pub(super) is_shut_down: bool,
 }
 
 impl Watched {
@@ -207,7 +198,7 @@ impl Watched {
         &mut self,
         now: Time,
         name: &ClusterName,
-        contact: Contact<'_>,
+        contact: &Contact<'_>,
     ) -> (Option<Event>, Option<Finding>) {
         self.check_at = None;
         self.forget_old_rejections(now);
@@ -231,7 +222,7 @@ impl Watched {
         &self,
         mut announcement: Announcement,
         name: &ClusterName,
-        contact: Contact<'_>,
+        contact: &Contact<'_>,
     ) -> Event {
         if contact.report.is_none() && announcement.level.new == HealthLevel::Gone {
             // The problems of the nodes may have ended unseen.
@@ -244,11 +235,11 @@ impl Watched {
         }
     }
 
-    fn view<'a>(&'a self, name: &'a ClusterName, contact: Contact<'a>) -> ClusterView<'a> {
+    fn view<'a>(&'a self, name: &'a ClusterName, contact: &'a Contact<'a>) -> ClusterView<'a> {
         ClusterView {
             name,
             report: contact.report,
-            found: contact.report.map(ClusterDiagnosis::of).unwrap_or_default(),
+            found: &contact.found,
             departed: &self.departed,
             has_loss: self.has_loss,
             is_shut_down: contact.is_shut_down,

@@ -4,6 +4,7 @@ use crate::base::NodeId;
 use crate::report::health::{Condition, HealthLevel, HealthState};
 use crate::report::phrases::{nodes, sentence, verb};
 use crate::report::server::{ClusterReport, NodeReport};
+use std::collections::BTreeSet;
 
 /// The nodes of a cluster that have a problem, as far as the arbiter can see.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -24,19 +25,20 @@ pub struct ClusterDiagnosis {
 
 impl ClusterDiagnosis {
     pub fn of(report: &ClusterReport) -> Self {
-        let is_member = |id: &NodeId| report.nodes.iter().any(|one| one.membership.contains(id));
+        let connected: BTreeSet<_> = report.nodes.iter().map(|one| &one.id).collect();
+        let members: BTreeSet<_> = report
+            .nodes
+            .iter()
+            .flat_map(|one| &one.membership)
+            .collect();
+        let is_member = |id: &NodeId| members.contains(id);
         let those = |matches: &dyn Fn(&NodeReport) -> bool| -> Vec<NodeId> {
             let matching = report.nodes.iter().filter(|node| matches(node));
             matching.map(|node| node.id).collect()
         };
         let (apart, missing) = report.missing().into_iter().partition(is_member);
         let inquorate = those(&|node| node.quorate == Some(false));
-        let sees_all = |node: &NodeReport| {
-            report
-                .nodes
-                .iter()
-                .all(|one| node.membership.contains(&one.id))
-        };
+        let sees_all = |node: &NodeReport| connected.is_subset(&node.membership.iter().collect());
         Self {
             split_off: those(&|node| !node.membership.is_empty() && !sees_all(node)),
             missing,
