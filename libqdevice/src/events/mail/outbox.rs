@@ -253,6 +253,31 @@ impl Outbox {
         describe: &dyn Fn(&ClusterName, &Tracker) -> Record,
     ) -> Option<(Mail, Vec<Listed>)> {
         let clock = self.clock(now);
+        let clusters = self.ready_clusters(now, troubled, describe);
+        let is_due_by = |one: &Cluster<'_>, at| one.has_news || one.topic.needs_reminder_by(at);
+        let notices = &self.contents.notices;
+        let has_notice = notices.due_at().is_some_and(|at| at <= clock);
+        if !has_notice && !clusters.iter().any(|one| is_due_by(one, clock)) {
+            return None;
+        }
+        // Reminders that are nearly due go along, so that they stay in one mail.
+        let (mut due, others): (Vec<_>, Vec<_>) = clusters
+            .into_iter()
+            .filter(|one| one.has_news || one.topic.is_unfinished())
+            .partition(|one| is_due_by(one, clock + HOUR));
+        let mail = compose(clock, &mut due, &others, &notices.unsent());
+        let listed = due.into_iter().map(|one| (one.name.to_owned(), one.open));
+        Some((mail, listed.collect()))
+    }
+
+    /// Returns the clusters whose state a mail could describe now.
+    fn ready_clusters<'a>(
+        &'a self,
+        now: Time,
+        troubled: &'a Troubled<'_>,
+        describe: &'a dyn Fn(&ClusterName, &Tracker) -> Record,
+    ) -> Vec<Cluster<'a>> {
+        let clock = self.clock(now);
         // After a start, the stored problems are present until the nodes have connected.
         let has_looked = self.started_at.after(RECONNECTING) <= now;
         let mut clusters = Vec::new();
@@ -281,20 +306,7 @@ impl Outbox {
                 state,
             });
         }
-        let is_due_by = |one: &Cluster<'_>, at| one.has_news || one.topic.needs_reminder_by(at);
-        let notices = &self.contents.notices;
-        let has_notice = notices.due_at().is_some_and(|at| at <= clock);
-        if !has_notice && !clusters.iter().any(|one| is_due_by(one, clock)) {
-            return None;
-        }
-        // Reminders that are nearly due go along, so that they stay in one mail.
-        let (mut due, others): (Vec<_>, Vec<_>) = clusters
-            .into_iter()
-            .filter(|one| one.has_news || one.topic.is_unfinished())
-            .partition(|one| is_due_by(one, clock + HOUR));
-        let mail = compose(clock, &mut due, &others, &notices.unsent());
-        let listed = due.into_iter().map(|one| (one.name.to_owned(), one.open));
-        Some((mail, listed.collect()))
+        clusters
     }
 
     /// Handles the result of the last errand.
