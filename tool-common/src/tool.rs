@@ -62,10 +62,7 @@ impl Tool {
         };
         let line = match request.line() {
             Ok(line) => line,
-            Err(error) => {
-                self.complain(&format_args!("Can't store command: {error}"));
-                return Exit::Internal;
-            }
+            Err(error) => return self.failed(&Failed::NotSendable(error)),
         };
         let (out, err) = (&mut io::stdout().lock(), &mut io::stderr().lock());
         match ask(daemon, &line, out, err) {

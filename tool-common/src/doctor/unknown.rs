@@ -59,13 +59,13 @@ pub fn without_report(daemon: &str, fault: &Failed) -> Finding {
         ));
     }
     let supervisor = Supervisor::find();
-    let log = |filter| {
-        if supervisor.is_unknown(daemon) {
-            "its log".to_owned()
-        } else {
-            supervisor.log_command(filter, daemon)
-        }
+    let log = |filter| supervisor.log_command(filter, daemon);
+    let (start_log, read_log) = if supervisor.is_unknown(daemon) {
+        ("its log".to_owned(), "read its log".to_owned())
+    } else {
+        (log("-t"), format!("run {}", log("-u")))
     };
+    let start = supervisor.advice("start", daemon);
     if let Failed::Connect(error) = fault {
         if is_denied(error) {
             return no_permission(daemon);
@@ -74,26 +74,16 @@ pub fn without_report(daemon: &str, fault: &Failed) -> Finding {
             return Finding::error(
                 Code::DaemonStopped,
                 format!("Cannot connect to {daemon}: {}", Plain(error)),
-                by_hand(format!(
-                    "{} (if that fails, {} shows why)",
-                    supervisor.advice("start", daemon),
-                    log("-t")
-                )),
+                by_hand(format!("{start} (if that fails, {start_log} shows why)")),
             );
         }
     }
     let reason = fault.to_string();
-    let verb = if supervisor.is_unknown(daemon) {
-        "read"
-    } else {
-        "run"
-    };
     Finding::warning(
         Code::CheckFailed,
         format!("Cannot read the status of {daemon}: {}", reason.trim_end()),
         by_hand(format!(
-            "{verb} {} to see whether the daemon has hung or failed",
-            log("-u")
+            "{read_log} to see whether the daemon has hung or failed"
         )),
     )
 }
