@@ -52,11 +52,14 @@ pub(super) fn is_own_backup(dir: &Path, file: &Path) -> bool {
     let (Ok(backup), Ok(own)) = (Backup::read(file), read_files(dir)) else {
         return false;
     };
-    let (saved, authority) = (backup.files(), Path::new(AUTHORITY_FILE));
+    let saved = backup.files();
+    // A database that was made by hand may lack the file of the CA.
+    let marks = [AUTHORITY_FILE, "key4.db", "key3.db"].map(Path::new);
+    let mark = marks.into_iter().find(|name| own.contains_key(*name));
     let mut certificates = saved
         .keys()
         .filter(|name| name.extension().is_some_and(|it| it == "crt"));
-    saved.get(authority) == own.get(authority)
+    mark.is_some_and(|name| saved.get(name) == own.get(name))
         && certificates.all(|name| own.contains_key(name))
         && revocations(saved).is_subset(&revocations(&own))
 }

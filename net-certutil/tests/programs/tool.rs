@@ -80,6 +80,25 @@ fn dry_run_fails_with_unusable_file() {
 }
 
 #[test]
+fn backup_of_another_ca_is_kept_without_exported_certificates() {
+    let Some(host) = Host::new() else {
+        return;
+    };
+    let line = "backup /etc/corosync/a.tar";
+    let create_ca = || {
+        host.run_ok(OURS.server, &["-i"]);
+        fs::remove_file(host.path("qnetd/nssdb/qnetd-cacert.crt")).unwrap();
+    };
+    create_ca();
+    for _ in 0..2 {
+        assert_eq!(tool(&host, &format!("{line} --yes")).exit, Some(0));
+    }
+    fs::remove_dir_all(host.path("qnetd/nssdb")).unwrap();
+    create_ca();
+    assert_fails_alike(&host, line, "already exists");
+}
+
+#[test]
 fn backup_replaces_an_earlier_one_with_consent() {
     let Some(host) = Host::new() else {
         return;
