@@ -14,6 +14,8 @@ pub struct Anchors {
     known: Vec<(X509, Standing)>,
     /// Issuers of the daemon's own certificate, beginning with the direct one.
     own_issuers: Vec<Stored>,
+    /// Subject of the daemon's own certificate.
+    own_subject: Option<String>,
     has_intermediate_anchor: bool,
 }
 
@@ -22,7 +24,7 @@ pub struct Anchors {
 pub(crate) enum Standing {
     /// A CA that the administrator has marked as trusted. It needs no extensions.
     TrustedAuthority,
-    /// A CA without that mark. It needs the extensions of a CA.
+    /// A certificate that may issue others if OpenSSL considers it a CA.
     Authority,
     /// A certificate that a peer may show as its own, but that must not issue others.
     EndEntity,
@@ -59,6 +61,7 @@ impl Anchors {
     ) -> (Self, AnchorSource) {
         let mut anchors = Self {
             own_issuers: own.map_or_else(Vec::new, |own| issuers_of(own, stored)),
+            own_subject: own.map(|own| shown_name(own.subject_name())),
             ..Self::default()
         };
         let has_marked = stored.iter().any(|(_, trust)| *trust == Trust::Anchor);
@@ -68,10 +71,10 @@ impl Anchors {
             let certificate = &one.certificate;
             let is_authority = basic_constraints(certificate) == Some(true);
             match trust {
-                Trust::Anchor if is_authority || anchors.is_plain_authority(one, own, side) => {
-                    anchors.add_anchor(certificate, Standing::TrustedAuthority);
+                Trust::Anchor => {
+                    anchors.add_anchor(certificate, anchors.standing_of_marked(one, side));
                 }
-                Trust::Anchor | Trust::Peer => anchors.add_anchor(certificate, Standing::EndEntity),
+                Trust::Peer => anchors.add_anchor(certificate, Standing::EndEntity),
                 Trust::Unstated if !has_marked && one.nickname == AUTHORITY_NICKNAME => {
                     source = AnchorSource::Nickname;
                     let standing = if is_authority {
@@ -95,30 +98,41 @@ impl Anchors {
         (anchors, source)
     }
 
-    /// Whether a certificate with the trust flag of a CA, but without basicConstraints, may issue others.
+    /// Returns the standing of a certificate with the trust flag of a CA.
     ///
     /// The flag alone is not enough, because people also give it to the certificates of nodes and servers.
-    fn is_plain_authority(&self, stored: &Stored, own: Option<&X509Ref>, side: Side) -> bool {
+    fn standing_of_marked(&self, stored: &Stored, side: Side) -> Standing {
         let certificate = &stored.certificate;
-        let names = certified_names(certificate);
-        let subject = shown_name(certificate.subject_name());
-        let is_own = own.is_some_and(|own| shown_name(own.subject_name()) == subject);
-        let is_server = names
-            .iter()
-            .any(|name| name.eq_ignore_ascii_case(SERVER_NAME.as_bytes()));
-        if is_own || is_server || basic_constraints(certificate).is_some() {
-            return false;
+        let is_own_issuer = self.own_issuers.iter().any(|issuer| {
+            issuer.certificate == *certificate || issued_by(&issuer.certificate, certificate)
+        });
+        match basic_constraints(certificate) {
+            Some(true) => Standing::TrustedAuthority,
+            Some(false) => Standing::EndEntity,
+            None if self.is_of_daemon(certificate) => Standing::EndEntity,
+            None if stored.nickname == AUTHORITY_NICKNAME || is_own_issuer => {
+                Standing::TrustedAuthority
+            }
+            None if !issued_by(certificate, certificate) => Standing::EndEntity,
+            None if side == Side::Node => Standing::TrustedAuthority,
+            // On the server, a self-signed certificate may also be that of a cluster.
+            None => Standing::Authority,
         }
-        let mut own_issuers = self.own_issuers.iter();
-        // On the server, a self-signed certificate may also be that of a cluster.
-        stored.nickname == AUTHORITY_NICKNAME
-            || own_issuers.any(|issuer| issued_by(&issuer.certificate, certificate))
-            || own.is_some_and(|own| issued_by(own, certificate))
-            || (side == Side::Node && issued_by(certificate, certificate))
+    }
+
+    /// Whether a certificate has the name of the server, or the subject of this daemon.
+    pub(crate) fn is_of_daemon(&self, certificate: &X509Ref) -> bool {
+        let is_server = |name: &Vec<u8>| name.eq_ignore_ascii_case(SERVER_NAME.as_bytes());
+        self.is_own(certificate) || certified_names(certificate).iter().any(is_server)
+    }
+
+    fn is_own(&self, certificate: &X509Ref) -> bool {
+        self.own_subject == Some(shown_name(certificate.subject_name()))
     }
 
     fn add_anchor(&mut self, certificate: &X509Ref, standing: Standing) {
-        self.has_intermediate_anchor |= !issued_by(certificate, certificate);
+        let is_intermediate = !issued_by(certificate, certificate) && !self.is_own(certificate);
+        self.has_intermediate_anchor |= is_intermediate;
         self.known.push((certificate.to_owned(), standing));
     }
 
@@ -186,10 +200,7 @@ impl Anchors {
 /// Returns the issuers of a certificate, beginning with the direct one. Of a renewed CA, it takes the one that expires last.
 fn issuers_of(own: &X509Ref, stored: &[(Stored, Trust)]) -> Vec<Stored> {
     let mut candidates: Vec<&Stored> = stored.iter().map(|(one, _)| one).collect();
-    candidates.sort_by(|a, b| {
-        let order = b.certificate.not_after().compare(a.certificate.not_after());
-        order.unwrap_or(std::cmp::Ordering::Equal)
-    });
+    candidates.sort_by(|a, b| a.longest_lasting_first(b));
     let mut issuers = Vec::new();
     let mut last = own;
     while !issued_by(last, last) {

@@ -1,4 +1,4 @@
-use super::certificate::{Description, issued_by};
+use super::certificate::{Description, host_names, issued_by};
 use super::error::CertError;
 use super::key::Key;
 use super::names::{AUTHORITY_NAME, SERVER_NAME};
@@ -11,7 +11,8 @@ use openssl::error::ErrorStack;
 use openssl::hash::MessageDigest;
 use openssl::pkey::{PKey, PKeyRef, Public};
 use openssl::x509::extension::{
-    AuthorityKeyIdentifier, BasicConstraints, KeyUsage, SubjectKeyIdentifier,
+    AuthorityKeyIdentifier, BasicConstraints, KeyUsage, SubjectAlternativeName,
+    SubjectKeyIdentifier,
 };
 use openssl::x509::{X509, X509Builder, X509NameRef, X509Ref};
 
@@ -35,7 +36,7 @@ impl Authority {
             let name = subject(AUTHORITY_NAME)?;
             issue(
                 Profile::Authority,
-                &name,
+                (&name, &[]),
                 &*public_half(&key)?,
                 lifetime(now, None, None),
                 None,
@@ -107,17 +108,15 @@ impl Authority {
         build().map_err(CertError::openssl("creating the arbiter's certificate"))
     }
 
-    /// Issues the server's certificate for a new key, with the subject of the certificate `old`.
+    /// Issues the server's certificate for a new key, with the names of the certificate `old`.
     pub fn rekey_server(
-        self,
+        &self,
         old: &X509Ref,
         key: &Key,
         now: DateTime<Utc>,
     ) -> Result<X509, CertError> {
-        let authority = self.replacing(old)?;
-        let name = old.subject_name();
-        let build = || authority.certify(Profile::Server, name, &*public_half(key)?, now);
-        build().map_err(CertError::openssl("creating the arbiter's certificate"))
+        let public = public_half(key).map_err(CertError::openssl("reading the new key"))?;
+        self.reissue(old, Profile::Server, &public, now)
     }
 
     /// Issues the certificate that a cluster has requested.
@@ -158,12 +157,22 @@ impl Authority {
                 "its key is too weak; create a new request",
             ));
         }
-        let begin = Description::of(certificate)?.begin;
+        self.reissue(certificate, profile, &public, now)
+    }
+
+    fn reissue(
+        &self,
+        old: &X509Ref,
+        profile: Profile,
+        public: &PKeyRef<Public>,
+        now: DateTime<Utc>,
+    ) -> Result<X509, CertError> {
+        let begin = Description::of(old)?.begin;
         let past = self.replaced.filter(|replaced| *replaced < now);
         let lifetime = lifetime(now, self.days, past.max(Some(begin)));
-        let name = certificate.subject_name();
+        let names = (old.subject_name(), &host_names(old)[..]);
         let issuer = Some(&*self.certificate);
-        issue(profile, name, &public, lifetime, issuer, &self.key)
+        issue(profile, names, public, lifetime, issuer, &self.key)
             .map_err(CertError::openssl("renewing the certificate"))
     }
 
@@ -176,7 +185,7 @@ impl Authority {
     ) -> Result<X509, ErrorStack> {
         let lifetime = lifetime(now, self.days, self.replaced);
         let issuer = Some(&*self.certificate);
-        issue(profile, name, public, lifetime, issuer, &self.key)
+        issue(profile, (name, &[]), public, lifetime, issuer, &self.key)
     }
 }
 
@@ -184,7 +193,7 @@ impl Authority {
 /// self-signed.
 fn issue(
     profile: Profile,
-    name: &X509NameRef,
+    (name, hosts): (&X509NameRef, &[String]),
     public: &PKeyRef<Public>,
     lifetime: Lifetime,
     issuer: Option<&X509Ref>,
@@ -199,6 +208,13 @@ fn issue(
     builder.set_pubkey(public)?;
     set_lifetime(&mut builder, lifetime, issuer)?;
     extend(&mut builder, profile, issuer)?;
+    if !hosts.is_empty() {
+        let mut names = SubjectAlternativeName::new();
+        for host in hosts {
+            names.dns(host);
+        }
+        builder.append_extension(names.build(&builder.x509v3_context(issuer, None))?)?;
+    }
     builder.sign(key, MessageDigest::sha256())?;
     Ok(builder.build())
 }

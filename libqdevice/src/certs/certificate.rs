@@ -55,14 +55,9 @@ pub(super) fn basic_constraints(certificate: &X509Ref) -> Option<bool> {
 /// The common name is converted to UTF-8, and skipped if that fails. [NSS lib/certdb, `CERT_VerifyCertName`]
 #[must_use]
 pub fn certified_names(certificate: &X509Ref) -> Vec<Vec<u8>> {
-    let hosts: Vec<Vec<u8>> = certificate
-        .subject_alt_names()
-        .iter()
-        .flatten()
-        .filter_map(|name| Some(name.dnsname()?.as_bytes().to_vec()))
-        .collect();
+    let hosts = host_names(certificate);
     if !hosts.is_empty() {
-        return hosts;
+        return hosts.into_iter().map(String::into_bytes).collect();
     }
     let Some(entry) = certificate
         .subject_name()
@@ -74,6 +69,14 @@ pub fn certified_names(certificate: &X509Ref) -> Vec<Vec<u8>> {
     Vec::from_iter(entry.data().to_string().ok().map(String::into_bytes))
 }
 
+/// Returns the DNS names of a certificate.
+pub(super) fn host_names(certificate: &X509Ref) -> Vec<String> {
+    let names = certificate.subject_alt_names().into_iter().flatten();
+    names
+        .filter_map(|name| Some(name.dnsname()?.to_owned()))
+        .collect()
+}
+
 /// Returns whether `authority` has signed `certificate`, even if its key usage does not allow that.
 #[must_use]
 pub fn issued_by(certificate: &X509Ref, authority: &X509Ref) -> bool {
@@ -81,7 +84,11 @@ pub fn issued_by(certificate: &X509Ref, authority: &X509Ref) -> bool {
     const MAY_NOT_SIGN: c_int = 32;
     let signed = || -> Result<bool, ErrorStack> { certificate.verify(&*authority.public_key()?) };
     let result = authority.issued(certificate);
-    (result == X509VerifyResult::OK || result.as_raw() == MAY_NOT_SIGN) && signed().unwrap_or(false)
+    let may_be_issuer = result == X509VerifyResult::OK || result.as_raw() == MAY_NOT_SIGN;
+    let is_signed = may_be_issuer && signed().unwrap_or(false);
+    // A wrong signature leaves errors in the queue of this thread, which would fail its next TLS operation.
+    drop(ErrorStack::get());
+    is_signed
 }
 
 /// Encodes a certificate as DER, the format in which the programs exchange it.

@@ -138,9 +138,9 @@ impl CertError {
                 Self::NoLibrary { .. }
                 | Self::Interrupted { .. }
                 | Self::Exists { .. }
-| Self::NoCertificate { .. }
-| Self::NoKey { .. }
-| Self::NicknameTaken { .. }
+                | Self::NoCertificate { .. }
+                | Self::NoKey { .. }
+                | Self::NicknameTaken { .. }
                 | Self::File { .. }
                 | Self::Closed { .. }
                 | Self::Busy { .. }

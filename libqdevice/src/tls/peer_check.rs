@@ -110,13 +110,20 @@ impl PeerCheck {
         let certificate = store.current_cert();
         let standing = standing_of(certificate);
         let is_issuer = store.error_depth() > 0;
+        let may_issue = match standing {
+            Some(Standing::TrustedAuthority) => true,
+            Some(Standing::EndEntity | Standing::Distrusted) => false,
+            Some(Standing::Authority) | None => {
+                !certificate.is_some_and(|one| self.anchors.is_of_daemon(one))
+            }
+        };
         let peers_own = store.chain().and_then(|chain| chain.get(0));
         if standing == Some(Standing::Distrusted) {
             Some(Why::Other("the database marks it as distrusted"))
         } else if is_issuer && standing_of(peers_own) == Some(Standing::EndEntity) {
             // The database trusts the peer's own certificate, so its issuers do not matter.
             None
-        } else if is_issuer && standing == Some(Standing::EndEntity) {
+        } else if is_issuer && !may_issue {
             Some(Why::NoAuthority)
         } else if passed {
             (!is_issuer && certificate.is_some_and(is_revoked)).then_some(Why::Revoked)

@@ -116,6 +116,7 @@ pub(crate) fn sign(
 pub(crate) fn existing_authority(dir: &Path) -> Result<Authority, CertError> {
     let mut candidates = Database::open(dir, Access::Read)?.certificates()?;
     candidates.retain(|stored| stored.nickname == AUTHORITY_NICKNAME);
+    candidates.sort_by(Stored::longest_lasting_first);
     if candidates.is_empty() {
         let identity = Identity::load(dir, SERVER_NICKNAME, Side::Server, Utc::now())?;
         candidates = identity.anchors.own_issuers().to_vec();

@@ -12,8 +12,8 @@ use crate::shared::inventory::{Status, certificates, date, must_not_be_revoked, 
 use crate::shared::option_values::cluster_name;
 use chrono::{Days, Utc};
 use libqdevice::certs::{
-    Access, CertError, CertifiedName, Database, Description, KeyKind, Profile, SERVER_NICKNAME,
-    Side, certified_names, generate_key, parse_certificate, shell_word,
+    Access, CertError, CertifiedName, Database, Description, Identity, KeyKind, Profile,
+    SERVER_NICKNAME, Side, certified_names, generate_key, parse_certificate, shell_word,
 };
 use openssl::x509::X509;
 use std::collections::BTreeSet;
@@ -144,7 +144,12 @@ pub(super) fn renew_server(dir: &Path, days: Option<Days>) -> Result<String, Cer
             let key = new_key()?;
             (authority.rekey_server(&old, &key, Utc::now())?, Some(key))
         }
-        Err(CertError::NoCertificate { .. }) => {
+        // The daemon would keep using a certificate with another nickname.
+        Err(CertError::NoCertificate { .. })
+            if Identity::load(dir, SERVER_NICKNAME, Side::Server, Utc::now())?
+                .own
+                .is_err() =>
+        {
             let key = new_key()?;
             (authority.certify_server(&key, Utc::now())?, Some(key))
         }

@@ -99,6 +99,12 @@ rejoin() {
     stop $server
 }
 
+# Renews the arbiter's certificate. The new one must start later than the old one, and the dates count whole seconds.
+renew() {
+    sleep 1
+    "$ours/corosync-qnetd-certutil" --renew | grep "valid until $(($(date +%Y) + 9))\|valid until $(($(date +%Y) + 10))"
+}
+
 # Runs the fix that the arbiter's --check proposes for its error, which must contain these words.
 repair() {
     "$ours/corosync-qnetd-certutil" --check >found || true

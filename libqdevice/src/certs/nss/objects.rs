@@ -11,6 +11,7 @@ use openssl::error::ErrorStack;
 use openssl::nid::Nid;
 use openssl::pkey::{HasPublic, Id, PKeyRef};
 use openssl::x509::{X509, X509NameRef, X509Ref};
+use std::cmp::Ordering;
 use std::ffi::c_ulong;
 
 /// A certificate in the database.
@@ -20,6 +21,17 @@ pub struct Stored {
     pub nickname: String,
     /// Parsed certificate.
     pub certificate: X509,
+}
+
+impl Stored {
+    /// Orders certificates so that a renewed CA comes before its predecessor.
+    pub fn longest_lasting_first(&self, other: &Self) -> Ordering {
+        let order = other
+            .certificate
+            .not_after()
+            .compare(self.certificate.not_after());
+        order.unwrap_or(Ordering::Equal)
+    }
 }
 
 impl Database {
