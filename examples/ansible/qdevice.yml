@@ -89,12 +89,12 @@
               deb [signed-by={{ key_file }}] {{ qdevice_repository }}/apt ./
             dest: /etc/apt/sources.list.d/corosync-qdevice.list
             mode: "644"
-          register: apt_source
           when: has_apt
 
         - name: Read its list of packages
           ansible.builtin.command: apt-get update
-          when: apt_source.changed
+          changed_when: false
+          when: has_apt
 
         - name: Add it to dnf
           ansible.builtin.yum_repository:
@@ -263,6 +263,24 @@
       tags: install
       when: hostvars[qnetd].ours is not defined and qdevice_packages is not defined and qdevice_repository is not defined
 
+    # The command join would start corosync.
+    - name: Look for a node that has joined, but whose corosync is stopped
+      ansible.builtin.shell: test -d /etc/corosync/qdevice/net/nssdb && ! corosync-cmapctl -g totem.cluster_name
+      register: stopped
+      check_mode: false
+      changed_when: false
+      failed_when: false
+
+    - name: Leave that node as it is
+      when: stopped.rc == 0
+      block:
+        - name: Report the stopped node
+          ansible.builtin.debug:
+            msg: corosync is stopped, so this node was left out. Run the playbook again after you have started it.
+
+        - name: Leave it out
+          ansible.builtin.meta: end_host
+
     - name: Report a node that has not joined
       ansible.builtin.command:
         argv: [corosync-qdevice-tool, arbiters, set, "{{ arbiter_address }}", --dry-run, --json]
@@ -320,3 +338,4 @@
       ansible.builtin.command: corosync-qdevice-tool wait 60
       run_once: true
       changed_when: false
+      when: 0 not in ansible_play_hosts_all | map('extract', hostvars, ['stopped', 'rc']) | select('defined') | list

@@ -168,6 +168,8 @@ playbook_other_sources() {
     check "a repository is signed" signs "$site"
     playbook_machines || return
     publishes server "$site"
+    on node1 'echo "not the key" >/root/give/key.asc'
+    refuses node1 "(cd /root/give && $play -e qdevice_repository=http://10.0.0.1)" 'is not signed'
     machine=node1 give "$site/key.asc" "$work"/rpms/*
     step node1 "$play -e qdevice_repository=http://10.0.0.1"
     check "apt has replaced the C package" on node2 'dpkg -s corosync-qdevice | grep "^Version: 4" && dpkg -P corosync-qdevice'
@@ -197,6 +199,10 @@ playbook_with_files() {
     soon "both nodes have the vote" votes 2
     check "from the given address" on node2 'grep "host: 10.0.0.1" /etc/corosync/corosync.conf'
     changes 0 "$play --check"
+    step node2 'systemctl stop corosync'
+    changes 0 "$play"
+    check "a node under maintenance stays stopped" fails on node2 'systemctl is-active corosync'
+    step node2 'systemctl start corosync'
     step node1 "$playbook --limit cluster --tags install"
     says 'node1 -> server'
     on node1 'systemctl stop ssh; rm -rf /root/.ansible/cp'
@@ -271,7 +277,7 @@ changes() { # HOSTS COMMAND
 # Ansible runs on a node here.
 guide_ansible() {
     say "Ansible"
-    trial_root && fresh_machines || return
+    machines_have ansible-core && fresh_machines || return
     machine=node1 give "$here/../../examples/ansible/qdevice.yml"
     on node1 'printf "[cluster]\nnode1\nnode2\n" >/root/give/INVENTORY
         printf "[privilege_escalation]\nbecome_method=su\n" >/root/give/ansible.cfg'
@@ -288,7 +294,7 @@ guide_ansible() {
 guide_template() {
     local guide=docs/guide/templates.md name token
     say "A template writes corosync.conf"
-    trial_root && fresh_machines || return
+    machines_have ansible-core && fresh_machines || return
     on node1 'printf "[cluster]\nnode1\nnode2\n" >/root/give/INVENTORY; cat >/root/give/template.yml' <<'PLAY'
 - hosts: cluster
   gather_facts: false
