@@ -55,6 +55,25 @@ verdict_reboots() {
     lan_down
 }
 
+# As on Proxmox VE, ifupdown2 configures the network of node2. Its gateway is node1, and the arbiter is behind that.
+verdict_gateway() {
+    local commands=0 token root=$roots/ifupdown2-root
+    say "A node as the gateway to the arbiter"
+    made_root "$root" bookworm corosync,libnss3-tools,ifupdown2 && installed_machines "$root" || return
+    on server 'ip address add 192.0.2.1/32 dev lan'
+    on node1 'ip route add 192.0.2.1 via 10.0.0.1; cd /proc/sys/net/ipv4; echo 1 >ip_forward; echo 0 | tee conf/*/send_redirects' >/dev/null
+    on node2 'printf "auto lan\niface lan inet static\n address 10.0.0.3/24\n gateway 10.0.0.2\n" >/etc/network/interfaces'
+    step node2 'ip route del default && ifup lan && ip route'
+    says 'default via 10.0.0.2 dev lan proto kernel'
+    all_join '--host 192.0.2.1'
+    refuses node2 "$tool wait --safe 5" 'node1'
+    "$here/sysboot.sh" down node1
+    # The network namespace outlives its machine.
+    ip -n "$lan-node1" link set lan down
+    tries=120 soon "without node1, node2 has no quorum" is_alone No
+    lan_down
+}
+
 # A missing key is a finding. A file that was only written again is not.
 verdict_key_file() {
     local commands=0 token name key=/etc/corosync/authkey
@@ -113,4 +132,4 @@ reports_up() { # MACHINE LINE
 }
 
 server_root=$small_root node_root=$small_root
-small_root && run_trials verdict_reboots verdict_key_file metrics_timer
+small_root && run_trials verdict_reboots verdict_gateway verdict_key_file metrics_timer

@@ -30,6 +30,7 @@ resource_agent() {
 agent_moves_server() {
     local machines="server node1 node2 standby" token
     say "The resource agent moves the server between two hosts"
+    machines_have resource-agents || return
     lan_up || return
     for machine in server standby; do
         check "$machine: installs" install_debs "$(ours qnetd)"

@@ -85,4 +85,4 @@ guide_compose() {
     lan_down
 }
 
-trial_root && run_trials guide_container guide_compose
+machines_have && run_trials guide_container guide_compose

@@ -9,6 +9,7 @@ set -u
 
 guide_pcs() {
     say "pcs"
+    machines_have pcs pacemaker || return
     fresh_machines || return
     pcs_cluster
     leads_to_vote $tools pcs
@@ -25,6 +26,7 @@ guide_pcs() {
 guide_crmsh() {
     local name key
     say "crmsh"
+    machines_have crmsh pacemaker csync2 || return
     fresh_machines || return
     key=$(tr -dc '[:lower:]' </dev/urandom | head -c 32)
     for name in node1 node2; do
@@ -62,6 +64,7 @@ two_more_arbiters() {
 three_arbiters_pcs() {
     local machines="server node1 node2 node3 server2 server3" list=/etc/corosync/corosync.conf
     say "pcs adds and removes a node of a cluster with three arbiters"
+    machines_have pcs pacemaker || return
     fresh_machines || return
     pcs_cluster
     leads_to_vote $tools pcs
@@ -90,6 +93,7 @@ three_arbiters_pcs() {
 three_arbiters_crmsh() {
     local machines="server node1 node2 node3 server2 server3" name
     say "crmsh adds and removes a node of a cluster with three arbiters"
+    machines_have crmsh pacemaker csync2 || return
     fresh_machines || return
     for name in node1 node2 node3; do
         on node1 'tar -C /root -c .ssh' | on $name 'tar -C /root -x --skip-old-files'
@@ -142,6 +146,7 @@ guide_proxmox() {
 guide_pcs_new_node() {
     local machines="server node1 node2 node3" name token
     say "pcs adds a node, and the server has no pcsd"
+    machines_have pcs pacemaker || return
     fresh_machines || return
     pcs_cluster
     on server 'systemctl stop pcsd'
@@ -166,7 +171,8 @@ guide_pcs_new_node() {
 commands_pcs() {
     local commands=0 token name
     say "One command on each machine: pcs"
-    installed_machines "$roots/root" || return
+    machines_have pcs pacemaker || return
+    installed_machines "$trial_root" || return
     pcs_cluster
     on server 'systemctl stop pcsd'
     all_join
@@ -190,5 +196,5 @@ commands_pcs() {
     lan_down
 }
 
-trial_root && c_packages &&
+machines_have && c_packages &&
     run_trials commands_pcs callers_pcs guide_pcs guide_pcs_new_node three_arbiters_pcs guide_crmsh three_arbiters_crmsh guide_proxmox

@@ -254,8 +254,8 @@ old_kernel() {
     local name calls='renameat2 memfd_create execveat membarrier copy_file_range preadv2 pwritev2 statx rseq pidfd_open
         pidfd_send_signal clone3 close_range openat2 faccessat2 epoll_pwait2 fchmodat2 sched_getattr'
     say "The system calls of Linux 3.10"
-    on server "jq -n '{defaultAction: \"SCMP_ACT_ALLOW\", syscalls: [{action: \"SCMP_ACT_ERRNO\", errnoRet: 38, names: \$ARGS.positional}]}' \
-        --args $(xargs <<<"$calls") >/srv/old.json"
+    xargs jq -n '{defaultAction: "SCMP_ACT_ALLOW", syscalls: [{action: "SCMP_ACT_ERRNO", errnoRet: 38, names: $ARGS.positional}]}' \
+        --args <<<"$calls" | on server 'cat >/srv/old.json'
     # They would fail at the new CA, which the doctor reports.
     for name in node1 node2; do on $name 'systemctl stop corosync-qdevice'; done
     step server "$engine run -d --name qnetd -p 5403:5403 --security-opt seccomp=/srv/old.json -e INITIALIZE=1 $image"

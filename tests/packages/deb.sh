@@ -26,6 +26,7 @@ has_debug_information() {
     [ -n "$build" ] || return
     dpkg-deb -f "$packages"/corosync-qnetd-dbgsym_*_"$(dpkg --print-architecture)".deb Build-Ids | grep -w "$build"
 }
+journal_meets() { inside journalctl -b -u "$1" -o json | jq -e -s "$2"; } # UNIT CONDITION
 is_bus_name() { inside busctl --system status "$1"; }
 
 lintian_is_content() {
@@ -43,7 +44,8 @@ package_files() {
 
 fresh_installation() {
     say "A clean root: the server installed, a node of C"
-    up fresh "$roots/root" || return
+    machines_have man-db polkitd || return
+    up fresh "$trial_root" || return
     check "installs" install_debs "$(ours qnetd)"
     check "has what dist/contents lists" has_what_is_listed qnetd
     check "hooks belong to root" sh_inside 'test "$(stat -c "%U:%G %a" /etc/corosync/qnetd/hooks.d)" = "root:root 755"'
@@ -66,8 +68,8 @@ fresh_installation() {
     soon "and the node has the vote again" is_connected
     check "a reload keeps the connection" sh_inside 'systemctl reload corosync-qnetd && corosync-qnetd-tool -l -c trial | grep -q trial'
     check "the journal has its lines with their priority" \
-        sh_inside 'journalctl -u corosync-qnetd -o json | jq -e -s "map(select(.SYSLOG_IDENTIFIER == \"corosync-qnetd\" and .PRIORITY != null)) | length > 0"'
-    check "and none twice" sh_inside 'journalctl -u corosync-qnetd -o json -b | jq -s -e "map(.MESSAGE) | map(select(type == \"string\" and test(\"Cluster trial|cluster trial\"))) | group_by(.) | map(length) | max | . > 0 and . < 4"'
+        journal_meets corosync-qnetd 'map(select(.SYSLOG_IDENTIFIER == "corosync-qnetd" and .PRIORITY != null)) | length > 0'
+    check "and none twice" journal_meets corosync-qnetd 'map(.MESSAGE) | map(select(type == "string" and test("Cluster trial|cluster trial"))) | group_by(.) | map(length) | max | . > 0 and . < 4'
     soon "its name is on the bus" is_bus_name org.corosync.Qnetd1
     check "anybody reads there who has the vote" sh_inside 'runuser -u nobody -- busctl get-property org.corosync.Qnetd1 \
         /org/corosync/Qnetd1/cluster/trial/node/1 org.corosync.Qnetd1.Node Vote | grep -w ack'
@@ -103,7 +105,8 @@ fresh_installation() {
 # What pcs does on the host of the server; Debian's package fails there, because its folder is root's.
 pcs_sets_up() {
     say "pcs on a server"
-    up pcs "$roots/root" || return
+    machines_have pcs pacemaker || return
+    up pcs "$trial_root" || return
     check "installs" install_debs "$(ours qnetd)" "$(ours qdevice)"
     check "pcs qdevice status net" inside pcs qdevice status net --full
     check "pcs qdevice stop" inside pcs qdevice stop net
@@ -128,7 +131,8 @@ pcs_sets_up() {
 # Stopping the device at any moment of its heuristics.
 heuristics() {
     say "The device stopped while its heuristics run"
-    up heuristics "$roots/root" || return
+    machines_have man-db polkitd || return
+    up heuristics "$trial_root" || return
     check "installs" install_debs "$(ours qnetd)" "$(ours qdevice)"
     check "has what dist/contents lists" has_what_is_listed qdevice
     check "hooks belong to root" sh_inside 'test "$(stat -c "%U:%G %a" /etc/corosync/qdevice/hooks.d)" = "root:root 755"'
@@ -152,7 +156,7 @@ heuristics() {
     check "polkit knows the actions" sh_inside 'for action in run-heuristics reload-certificates; do
         pkaction --action-id org.corosync.qdevice1.$action || exit 1; done'
     check "the journal has its lines with their priority" \
-        sh_inside 'journalctl -u corosync-qdevice -o json | jq -e -s "map(select(.SYSLOG_IDENTIFIER == \"corosync-qdevice\" and .PRIORITY != null)) | length > 0"'
+        journal_meets corosync-qdevice 'map(select(.SYSLOG_IDENTIFIER == "corosync-qdevice" and .PRIORITY != null)) | length > 0'
     check "systemd finds no fault with the unit" sh_inside 'test -z "$(systemd-analyze verify --man=no corosync-qdevice.service 2>&1)"'
     inside systemd-analyze security --no-pager corosync-qdevice | tail -n 1
     check "corosync stopped stops it in order" sh_inside 'systemctl stop corosync
@@ -163,7 +167,7 @@ heuristics() {
 upgrade() {
     local part
     say "C packages with an enrolled cluster: upgrade, downgrade, upgrade, purge"
-    up upgrade "$roots/root" || return
+    up upgrade "$trial_root" || return
     check "C packages install" install_debs "$(theirs qnetd)" "$(theirs qdevice)"
     check "the node gets a certificate" enrol
     sh_inside 'sed -i "s/^COROSYNC_QNETD_OPTIONS=.*/COROSYNC_QNETD_OPTIONS=\"-m 77\"/" /etc/default/corosync-qnetd'
@@ -213,6 +217,6 @@ upgrade() {
     down
 }
 
-small_root && trial_root && c_packages &&
+small_root && machines_have && c_packages &&
     run_trials package_files fresh_installation pcs_sets_up heuristics upgrade agent_moves_server fips_mode signed_repositories \
         as_installed unusual_machines

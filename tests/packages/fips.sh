@@ -3,7 +3,7 @@
 fips_mode() {
     local root=$roots/fips-root db=/etc/corosync/qdevice/net/nssdb server=/etc/corosync/qnetd/nssdb file
     say "OpenSSL in FIPS mode"
-    [ -e "$root/usr/bin/pk12util" ] || "$here/mkroot.sh" "$root" trixie libnss3-tools,openssl-provider-fips || return
+    [ -e "$root/usr/bin/pk12util" ] || "$here/mkroot.sh" "$root" trixie libnss3-tools,openssl,openssl-provider-fips || return
     rm -rf "$root/etc/corosync" "$root/root/nss" "$root/etc/ssl/openssl.cnf"
     for file in "$(ours qnetd)" "$(ours qdevice)"; do dpkg-deb --fsys-tarfile "$file" | tar -x -C "$root" ./usr ./etc; done
     in_fips_root 'openssl fipsinstall -quiet -module /usr/lib/*/ossl-modules/fips.so -out /etc/ssl/fipsmodule.cnf'

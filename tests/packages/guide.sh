@@ -50,8 +50,8 @@ plugs_in() { # MACHINE NUMBER
 }
 
 boots() { # MACHINE
-    local root=${node_root:-$roots/root}
-    [[ $1 != server* ]] || root=${server_root:-$roots/root}
+    local root=${node_root:-$trial_root}
+    [[ $1 != server* ]] || root=${server_root:-$trial_root}
     SB_HOOK=$work/names "$here/sysboot.sh" up "$1" "$root" "$lan-$1"
 }
 reboots() { "$here/sysboot.sh" down "$1" && boots "$1"; }

@@ -6,6 +6,7 @@ set -u
 
 # Three fresh machines, set up with the README and the guide. Then each problem that the doctors solve with systemd's help.
 three_machines() {
+    machines_have firewalld ufw systemd-timesyncd || return
     lan_up || return
     first_steps
     proposed_commands
@@ -95,6 +96,7 @@ proposed_by_output() {
 guide_prometheus() {
     local name
     say "Prometheus"
+    machines_have prometheus prometheus-node-exporter wget || return
     fresh_machines || return
     first_steps
     for name in $machines; do on "$name" 'systemctl start prometheus-node-exporter'; done
@@ -118,7 +120,7 @@ guide_prometheus() {
     lan_down
 }
 has_result() { # QUERY VALUE
-    on server "wget -q -O - 'http://localhost:9090/api/v1/query?query=$1' | jq -e '.data.result[0].value[1] == \"$2\"'"
+    on server "wget -q -O - 'http://localhost:9090/api/v1/query?query=$1'" | jq -en "input.data.result[0].value[1] == \"$2\""
 }
 
 # A third node comes, the second gets a new machine, the server gets a new address, and the third node goes.
@@ -330,5 +332,5 @@ guide_outdated_node() {
     done
 }
 
-trial_root && c_packages &&
+machines_have && c_packages &&
     run_trials three_machines over_ssh guide_tasks guide_lost_arbiter guide_outdated_node guide_upgrade guide_uninstall guide_prometheus

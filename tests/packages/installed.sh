@@ -5,7 +5,7 @@
 # A server and a node of ours on one machine.
 as_installed() {
     say "As installed: a server and a node"
-    up installed "$small_root" || return
+    made_root "$roots/polkit-root" bookworm corosync,libnss3-tools,polkitd && up installed "$roots/polkit-root" || return
     # As where a cluster manager starts the server, so the unit has never run.
     inside systemctl mask --quiet corosync-qnetd
     check "installs" install_debs "$(ours qnetd)" "$(ours qdevice)"

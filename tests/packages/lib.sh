@@ -62,12 +62,13 @@ lacks() {
 }
 # doctor_lacks MACHINE TOOL CONDITION: the doctor prints a report, and none of its findings meets this condition of jq.
 doctor_lacks() {
-    "$here/sysboot.sh" in "$1" sh -c '"$0" doctor --json | jq -en "$1"' "$2" \
+    "$here/sysboot.sh" in "$1" "$2" doctor --json | jq -en \
         "input.findings | length > 0 and (map(select(.severity != \"ok\") | select($3) | debug) == [])"
 }
 
 # run_trial COMMAND...: counts a failure if a trial returns an error, because its remaining checks have not run.
 run_trial() {
+    local trial_root=${trial_root:-}
     "$@"
     [ $? = 0 ] || check "the trial $1 runs to its end" false
 }
@@ -129,28 +130,29 @@ summary() {
 # made_root FOLDER SUITE PACKAGES [SCRIPT]: makes a root that can boot and runs the script there, unless the folder has one with these packages.
 made_root() (
     locks "$1"
-    [ "$(cat "$1.made" 2>/dev/null)" = "$3" ] && exit
+    recipe="$3 $(cksum <"$here/mkroot.sh")"
+    [ "$(cat "$1.made" 2>/dev/null)" = "$recipe" ] && exit
     rm -rf --one-file-system "$1" "$1.made"
     "$here/mkroot.sh" "$1" "$2" "$3" >"$1.log" 2>&1 || { tail "$1.log"; exit 1; }
-    chroot "$1" sh -ec "${4:-}" && echo "$3" >"$1.made"
+    chroot "$1" sh -ec "${4:-}" && echo "$recipe" >"$1.made"
 )
 small_root=$roots/small-root
 small_root() { made_root "$small_root" bookworm corosync,libnss3-tools; }
 
-# A root to try packages in, made once: with who calls the programs, and without their daemons.
-trial_root() {
-    local packages=corosync,libnss3-tools,libssl3,adduser,rpm,pcs,resource-agents,man-db
-    packages+=,firewalld,ufw,nftables,systemd-timesyncd,openssh-server,openssh-client,wget,gpg
-    packages+=,pacemaker,crmsh,csync2,ansible-core,prometheus,prometheus-node-exporter
-    made_root "$roots/root" bookworm "$packages" 'systemctl disable --quiet pcsd pcsd-ruby man-db.timer firewalld ufw \
-        systemd-timesyncd ssh pacemaker prometheus prometheus-node-exporter'
+# machines_have [PACKAGE...]: sets $trial_root to a minimal Debian 12 with corosync, ssh and these packages, whose services do not run.
+machines_have() {
+    trial_root=$roots/$(printf '%s-' ssh "$@")root
+    made_root "$trial_root" bookworm "$(printf '%s,' corosync libnss3-tools "$@")openssh-server" '
+        for unit in ssh pcsd pcsd-ruby pacemaker man-db.timer firewalld ufw systemd-timesyncd prometheus prometheus-node-exporter; do
+            [ -z "$(systemctl list-unit-files --no-legend "$unit" "$unit.service")" ] || systemctl disable --quiet "$unit"
+        done'
 }
 
 # A root with podman of Debian 13, made once: that of Debian 12 has no Quadlet units.
 #
 # Its storage must not be an overlay on the machine's own, and the kernel may have no limit of processes for cgroups.
 podman_root() {
-    local packages=git,podman,podman-compose,skopeo,crun,netavark,aardvark-dns,nftables,iptables,openssh-server,corosync,libnss3-tools
+    local packages=git,podman,podman-compose,skopeo,crun,netavark,aardvark-dns,nftables,iptables,openssh-server,corosync,libnss3-tools,libpam-systemd
     made_root "$roots/podman-root" trixie $packages 'cd /etc/containers
         printf "[containers]\npids_limit = 0\n" >containers.conf
         printf "[storage]\ndriver = \"vfs\"\nrunroot = \"/run/containers/storage\"\ngraphroot = \"/var/lib/containers/storage\"\n" >storage.conf

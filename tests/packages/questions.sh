@@ -11,6 +11,7 @@ status_says() { tries=120 soon "$1: status says: $2" on "$1" "$tool status | gre
 guide_drill() {
     local guide=docs/guide/drill.md name line begin
     say "The drill"
+    machines_have nftables || return
     fresh_machines || return
     first_steps
     begin=$SECONDS
@@ -78,16 +79,16 @@ guide_daily_questions() {
 }
 
 guide_debian_13() {
-    local name server_root=$roots/ssh-root node_root=$roots/ssh-root
+    local name token
     say "The upgrade to Debian 13"
-    made_root "$node_root" bookworm corosync,libnss3-tools,openssh-server,openssh-client || return
-    installed_machines "$node_root" || return
+    installed_machines "$trial_root" || return
     all_join
     for name in node2 server; do
         all_are_back
         "$dist/sources" trixie | on $name 'cat >/etc/apt/sources.list'
         check "$name: apt full-upgrade" online $name 'apt-get update && DEBIAN_FRONTEND=noninteractive apt-get -y full-upgrade &&
             apt-get -y autoremove && grep "^13" /etc/debian_version'
+        [ $name != server ] || revokes_node2
         reboots $name
         documented $name "dpkg-query -W 'corosync-q*'" docs/guide/patching.md
         says "$(printf '\t4.')"
@@ -97,4 +98,12 @@ guide_debian_13() {
     lan_down
 }
 
-trial_root && run_trials guide_drill guide_daily_questions guide_debian_13
+# The running arbiter can no longer open its database, because apt has replaced NSS.
+revokes_node2() {
+    step server 'corosync-qnetd-tool certs revoke trial --node node2 --yes'
+    soon "node2 has lost the vote" votes 1
+    makes_token
+    step node2 "$tool join $token"
+}
+
+machines_have && run_trials guide_drill guide_daily_questions guide_debian_13

@@ -102,7 +102,7 @@ say "Signature"
 check "dist/sign signs" signs "$site"
 check "the checksums are right" sh -c "cd '$site' && gpg --dearmor <key.asc >../key.gpg && gpgv --keyring ../key.gpg SHA256SUMS.asc SHA256SUMS &&
     sha256sum --quiet -c SHA256SUMS"
-trial_root
+machines_have wget gpg
 c_packages
 from_repository || check "the cluster boots" false
 rm -rf "$site"

@@ -48,7 +48,7 @@ leftovers() {
 
 installed_rpm() {
     say "Installed, started, verified, erased"
-    up rpm "$roots/root" || return
+    up rpm "$trial_root" || return
     stand_in
     give "$files"/rpm/*.rpm
     check "installs" rpm_in --nodeps -i ./*.rpm
@@ -102,7 +102,7 @@ rm -f /etc/sysconfig/corosync-qnetd
 systemctl try-restart corosync-qnetd
 SPEC
     check "the stand-in is built" rpmbuild --define "_topdir $work/suse" -bb "$work/suse.spec"
-    up suse "$roots/root" || return
+    up suse "$trial_root" || return
     give "$files"/rpm/corosync-qnetd-4*.rpm "$work"/suse/RPMS/*/*.rpm
     check "installs" rpm_in --nodeps -i corosync-qnetd-3*.rpm
     sh_inside 'mkdir -p /etc/sysconfig; echo "COROSYNC_QNETD_OPTIONS=\"-s req\"" >/etc/sysconfig/corosync-qnetd'
@@ -122,5 +122,5 @@ compiled_spec() {
 if [ $# = 1 ]; then
     build "$1" && ls -l "$top"/RPMS/*/*.rpm
 else
-    trial_root && collects "$files" && run_trials installed_rpm update_from_suse compiled_spec
+    machines_have rpm && collects "$files" && run_trials installed_rpm update_from_suse compiled_spec
 fi

@@ -104,6 +104,7 @@ const OTHER_TESTS: &[Need] = &[
     program("pacemakerd", "pacemaker"),
     program("cibadmin", "pacemaker-cli-utils"),
     program("promtool", "prometheus"),
+    program("jq", "jq"),
 ];
 
 /// Everything that `cargo xtask test` installs.
