@@ -33,6 +33,11 @@ const SOURCE: &[(&str, &str)] = &[
         "certificates",
         "cargo xtask test --test programs -- --ignored all_databases_of_certutil",
     ),
+    // The limits on the time of a vote only hold on an idle machine, so CI runs this test without them.
+    (
+        "joining-nodes",
+        "BENCHMARK=1 cargo xtask test --test programs joining_nodes_do_not_delay_votes",
+    ),
     // The Cockpit pages in all their states and with many clusters, and votes while D-Bus clients do not read.
     (
         "dbus",
