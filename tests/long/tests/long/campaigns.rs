@@ -20,7 +20,7 @@ const SOURCE: &[(&str, &str)] = &[
     // The tools and daemons of each release, mixed with today's.
     (
         "releases-programs",
-        "for it in $(ls tests/released/reports); do tests/released/beside.sh $it; done",
+        "for it in tests/released/reports/*; do tests/released/beside.sh ${it##*/}; done",
     ),
     ("library", "cargo xtask library"),
     (

@@ -13,9 +13,10 @@ use std::time::Duration;
 use test_support::{servers, skip};
 
 /// Variables with which a command would test less, or other programs. Only the command itself may set them.
-const NARROWING: [&str; 8] = [
+const NARROWING: [&str; 9] = [
     "TRIALS",
     "CASES",
+    "DATABASES",
     "RELEASE_PROGRAMS",
     "REAL_CLUSTER",
     "PLANNER_FROM",
