@@ -48,7 +48,7 @@ from_clone() {
     say "From a clone to the vote"
     mapfile -t lines < <(sed -n '/^## Install$/,/^```/s/^    //p' "$here/../../README.md")
     check "the README has ${#lines[@]} commands" test "${#lines[@]}" -ge 1 -a "${#lines[@]}" -le 8
-    check "node1 has no compiler" on node1 '! command -v cargo rustc cc'
+    check "node1 has no compiler" on node1 '! command -v cargo && ! command -v rustc && ! command -v cc'
     before=$(on node1 'pidof corosync')
     for line in "${lines[@]}"; do
         command=$(sed -e 's/  *# .*//' -e 's#URL#/root/project#' -e 's/CLUSTER/trial/' -e "s#TOKEN#${token:-}#" <<<"$line")

@@ -70,7 +70,7 @@ fresh_container() {
     check "the doctor finds nothing" has_clean_doctor
     backup_and_restore
     check "the service for the set-up is off" lacks setup on server "$engine ps -a"
-    check "the image has no sshd" contained "sh -c 'test -e /usr/bin/start && ! command -v sshd /usr/sbin/sshd'"
+    check "the image has no sshd" contained "sh -c 'test -e /usr/bin/start && ! command -v sshd && test ! -e /usr/sbin/sshd'"
     check "the daemon cannot gain rights" on server 'grep "NoNewPrivs:.*1" /proc/$(pidof corosync-qnetd)/status'
     refuses server "$engine exec -t qnetd corosync-qnetd-certutil --backup -" 'is a terminal'
     splits Yes No

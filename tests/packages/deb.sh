@@ -177,8 +177,8 @@ upgrade() {
     check "both have a key database" test "$(grep -c /nssdb/key4.db <<<"$before")" = 2
     check "upgrades without a question" install_debs "$(ours qnetd)" "$(ours qdevice)"
     check "the server is ours" sh_inside 'corosync-qnetd -v | grep "version .4\."'
-    check "both run" inside systemctl is-active corosync-qnetd corosync-qdevice
-    check "both will after a boot" inside systemctl is-enabled corosync-qnetd corosync-qdevice
+    check "both run" sh_inside 'systemctl is-active corosync-qnetd && systemctl is-active corosync-qdevice'
+    check "both will after a boot" sh_inside 'systemctl is-enabled corosync-qnetd && systemctl is-enabled corosync-qdevice'
     soon "the node has the vote" is_connected
     soon "its cluster is quorate" is_quorate
     check "the certificates are the same" test "$before" = "$(certificates)"
