@@ -131,7 +131,7 @@ commands_plain() {
     refuses server 'corosync-qnetd-tool restore /root/give/qnetd.tar --yes' 'already using this arbiter'
     step server 'corosync-qnetd-tool backup moved.tar --move --yes'
     check "an update gives the moved server no database" \
-        on server '/var/lib/dpkg/info/corosync-qnetd.postinst configure 4.0.0; ! ls /etc/corosync/qnetd/nssdb/cert9.db'
+        on server '/var/lib/dpkg/info/corosync-qnetd.postinst configure 4.0.0 && ! ls /etc/corosync/qnetd/nssdb/cert9.db'
     step server 'corosync-qnetd-tool restore moved.tar --yes'
     soon "both nodes have the vote again" votes 2
     all_remove

@@ -151,7 +151,8 @@ heuristics() {
         check "stop $n: no failed unit, no process left" stops_in_order ready stop corosync-qdevice
     done
     sh_inside 'rm -r /etc/systemd/system/corosync-qdevice.service.d; systemctl daemon-reload'
-    check "restarts while they run" sh_inside 'systemctl start corosync-qdevice; sleep 1; systemctl restart corosync-qdevice && systemctl is-active corosync-qdevice'
+    check "restarts while they run" sh_inside 'systemctl start corosync-qdevice && sleep 1 &&
+        systemctl restart corosync-qdevice && systemctl is-active corosync-qdevice'
     soon "its name is on the bus" is_bus_name org.corosync.Qdevice1
     check "polkit knows the actions" sh_inside 'for action in run-heuristics reload-certificates; do
         pkaction --action-id org.corosync.qdevice1.$action || exit 1; done'
@@ -190,7 +191,7 @@ upgrade() {
                 or (.remedy // "" | contains("certutil"))'
     done
     check "dpkg finds every file as it was shipped" sh_inside '! dpkg -V corosync-qnetd corosync-qdevice 2>&1 | grep -v " /etc/default/corosync-qnetd$"'
-    check "the device stops in order" sh_inside 'systemctl stop corosync-qdevice; test "$(systemctl show -P Result corosync-qdevice)" = success'
+    check "the device stops in order" sh_inside 'systemctl stop corosync-qdevice && test "$(systemctl show -P Result corosync-qdevice)" = success'
     check "and starts" inside systemctl start corosync-qdevice
     soon "with the vote" is_connected
     soon "its status line says so" sh_inside 'systemctl show -P StatusText corosync-qdevice | grep "Connected to 127.0.0.1:5403, voting yes"'

@@ -100,7 +100,7 @@ started_by_others() {
     check "the package requires certutil, which cluster tools call" sh_inside \
         'dpkg-query -W -f "\${Depends}\n" corosync-qnetd corosync-qdevice | grep -c libnss3-tools | grep -x 2'
     check "a server that the unit has never started saves its state" sh_inside "
-        runuser -u coroqnetd -- corosync-qnetd && corosync-qnetd-tool -s && pkill -x corosync-qnetd
+        runuser -u coroqnetd -- corosync-qnetd && corosync-qnetd-tool -s && pkill -x corosync-qnetd || exit
         for i in \$(seq 50); do pgrep -x corosync-qnetd || break; sleep 0.1; done; ls $state"
 }
 
