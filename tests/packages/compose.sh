@@ -146,7 +146,7 @@ FILE
     container_serves
     check "the nodes get certificates of its CA" enrols_with_c
     soon "both nodes have the vote" container_votes
-    before=$(on server 'cat /srv/own/data/qnetd/nssdb/*.db | sha256sum')
+    before=$(on server 'sha256sum /srv/own/data/qnetd/nssdb/*.db')
     on server 'cp -a /srv/own/data /srv/of-c'
 
     documented server 'docker compose build qnetd' $container_guide
@@ -155,7 +155,7 @@ FILE
     container_serves
     check "it runs our program" on server "$engine exec qnetd corosync-qnetd -v | grep \"version '4\""
     tries=120 soon "both nodes regain the vote" container_votes
-    check "the database is the same" test "$before" = "$(on server 'cat /srv/own/data/qnetd/nssdb/*.db | sha256sum')"
+    check "the database is the same" on server "echo '$before' | sha256sum --check"
     check "the doctor finds nothing" has_clean_doctor
     check "it makes a token" contained 'corosync-qnetd-tool token trial --add --host 10.0.0.1'
     typed server 'SSH_KEY=$(cat id_rsa.pub) docker compose --profile setup up -d setup'

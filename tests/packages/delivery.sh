@@ -144,7 +144,7 @@ removed_device() {
     printf '#!/bin/sh\n# corosync-hook: mail\n/usr/share/corosync-qdevice/hooks/mail; sleep 30\n' |
         "$here/sysboot.sh" in node1 install /dev/stdin /etc/corosync/qdevice-hooks.d/mail
     step node1 "$tool remove --yes"
-    check "systemd has not killed the daemon" on node1 '! journalctl -u corosync-qdevice | grep -i "watchdog timeout"'
+    check "systemd has not killed the daemon" lacks '[Ww]atchdog timeout' on node1 'journalctl -u corosync-qdevice'
     # systemd kills a delivery that Exim has started within the unit, so the mail may have to wait for a queue run.
     step node1 'sendmail -q'
     check "the wait for the mail is not mistaken for a stalled disk" warns_of_nothing 'stalled disk'

@@ -61,7 +61,7 @@ timers_after_removal() {
     check "the metrics cannot be written" sh_inside 'rm -r /var/lib/prometheus
         ! systemctl start corosync-qnetd-textfile && ! systemctl start corosync-qdevice-textfile'
     check "the packages are removed" inside dpkg -r corosync-qnetd corosync-qdevice
-    check "their timers neither run nor have failed" sh_inside '! systemctl list-units "corosync-*.timer" | grep textfile'
+    check "their timers neither run nor have failed" lacks textfile inside systemctl list-units 'corosync-*.timer'
     check "a purge deletes their links" sh_inside 'dpkg -P corosync-qnetd corosync-qdevice && ! find /etc/systemd | grep textfile'
     check "and the links of the hooks" lacks hooks inside find /etc -path '/etc/corosync/*'
     check "no unit stays behind as failed" lacks corosync-q inside systemctl --failed
