@@ -2,7 +2,7 @@
 
 use crate::doctor::{self, Diagnosis, Purpose, Situation, Verdict};
 use crate::site::{Votequorum, not_joined};
-use libqdevice::base::{Algorithm, NodeId, NodeName, NodeState, Protection, Vote};
+use libqdevice::base::{Algorithm, NodeId, NodeName, Protection, Vote};
 use libqdevice::io::clock;
 use libqdevice::report::checks::{Finding, Severity};
 use libqdevice::report::phrases::with_port;
@@ -262,8 +262,7 @@ fn worst_finding(situation: &Situation, diagnosis: &Diagnosis) -> Option<Finding
 fn nodes(situation: &Situation) -> Vec<Node> {
     let names = situation.names();
     let node = |id: NodeId| {
-        let mut voters = situation.view().into_iter().flat_map(|view| &view.nodes);
-        let voter = voters.find(|voter| voter.id == id && voter.state == NodeState::Member);
+        let voter = situation.view().and_then(|view| view.member(id));
         let is_in_ring = situation
             .report()
             .is_some_and(|report| report.membership.contains(&id));

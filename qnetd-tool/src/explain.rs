@@ -68,12 +68,8 @@ fn holders(names: &NodeNames, cluster: &ClusterReport, history: &History) -> Str
         return "This arbiter is not active yet, because the cluster previously used another one."
             .to_owned();
     }
-    let holders: Vec<NodeId> = match cluster.algorithm {
-        Algorithm::Test => nodes_where(cluster, |node| node.ruling == Some(Vote::Ack)),
-        Algorithm::FfSplit | Algorithm::TwoNodeLms | Algorithm::Lms => {
-            nodes_where(cluster, |node| node.may_cast)
-        }
-    };
+    let with_vote = cluster.nodes.iter().filter(|node| cluster.has_vote(node));
+    let holders: Vec<NodeId> = with_vote.map(|node| node.id).collect();
     if holders.is_empty() {
         return "No node has the vote.".to_owned();
     }
@@ -370,11 +366,6 @@ pub(super) fn what_if(answer: &WhatIf, cluster: Option<&ClusterReport>) -> Strin
 /// Formats the nodes of a partition as on the command line.
 fn operand(names: &NodeNames, nodes: &[NodeId]) -> String {
     names.list(nodes).replace(' ', "")
-}
-
-fn nodes_where(cluster: &ClusterReport, is: impl Fn(&NodeReport) -> bool) -> Vec<NodeId> {
-    let nodes = cluster.nodes.iter().filter(|node| is(node));
-    nodes.map(|node| node.id).collect()
 }
 
 /// Returns whether this decision compared the partitions. Other decisions only continue an earlier

@@ -134,7 +134,7 @@ impl Cluster {
         servers: usize,
         hosting: Vec<NodeId>,
     ) -> Self {
-        let is_waiting = quorum.flags.iter().any(|flag| flag == "wait-for-all");
+        let is_waiting = quorum.has_flag("wait-for-all");
         let votes: BTreeMap<NodeId, u32> = quorum
             .nodes
             .iter()

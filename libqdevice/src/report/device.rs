@@ -185,6 +185,13 @@ impl DeviceReport {
         }
     }
 
+    /// Returns the nodes for which the daemon waits after `join`, for one of these reasons.
+    pub fn awaited_after_join(&self, reasons: &[AwaitedFor]) -> Vec<NodeId> {
+        let awaited = self.joining.iter().flatten();
+        let matching = awaited.filter(|one| reasons.contains(&one.reason));
+        matching.map(|one| one.node).collect()
+    }
+
     /// Returns the known names of the configured nodes.
     pub fn names(&self) -> NodeNames {
         let configured = self.configured.iter();

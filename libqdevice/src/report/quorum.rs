@@ -88,16 +88,31 @@ impl QuorumView {
             .is_some_and(|voter| voter.device.iter().any(|found| found == flag))
     }
 
-    fn member(&self, node: NodeId) -> Option<&VoterReport> {
+    /// Returns the report of a node, if it is a member of this partition.
+    pub fn member(&self, node: NodeId) -> Option<&VoterReport> {
         self.nodes
             .iter()
             .find(|voter| voter.id == node && voter.state == NodeState::Member)
     }
 
+    /// Returns the members of this partition.
+    pub fn members(&self) -> impl Iterator<Item = &VoterReport> {
+        self.nodes.iter().filter(|voter| self.is_member(voter.id))
+    }
+
+    /// Whether votequorum has this flag, such as `two-node`.
+    pub fn has_flag(&self, flag: &str) -> bool {
+        self.flags.iter().any(|found| found == flag)
+    }
+
+    /// Whether votequorum has the flag of a key in section `quorum`, such as `quorum.two_node`.
+    pub fn runs_with(&self, key: &str) -> bool {
+        self.has_flag(&key.trim_start_matches("quorum.").replace('_', "-"))
+    }
+
     /// Whether this partition has enough votes, but no quorum until it has seen all nodes.
     pub fn waits_for_all(&self) -> bool {
-        let has_flag = self.flags.iter().any(|flag| flag == "wait-for-all");
-        has_flag && !self.quorate && self.total_votes >= self.quorum
+        self.has_flag("wait-for-all") && !self.quorate && self.total_votes >= self.quorum
     }
 }
 

@@ -2,7 +2,7 @@
 
 use super::situation::Situation;
 use crate::site::not_joined;
-use libqdevice::base::{Millis, NodeId, NodeList, NodeNames, NodeState, Vote, vote_times};
+use libqdevice::base::{Millis, NodeId, NodeList, NodeNames, Vote, vote_times};
 use libqdevice::report::{BackingServer, DeviceReport, LinkReport, Moment, QuorumView};
 use tool_common::words;
 
@@ -53,14 +53,11 @@ pub(crate) fn nodes_without_vote(
 
 /// Returns what a node lacks, or `None` if its device votes.
 fn lack(node: NodeId, view: &QuorumView, report: Option<&DeviceReport>) -> Option<&'static str> {
-    let members = view.nodes.iter().filter(|it| it.state == NodeState::Member);
-    let Some(member) = members.clone().find(|member| member.id == node) else {
-        return Some("is not a member of this partition");
-    };
-    let has = |flag: &str| member.device.iter().any(|found| found == flag);
-    if !has("alive") {
+    if !view.is_member(node) {
+        Some("is not a member of this partition")
+    } else if !view.is_device_alive(node) {
         Some(inactive_device(node, report))
-    } else if !has("cast-vote") {
+    } else if !view.has_vote(node) {
         Some("is not casting the device's vote")
     } else {
         None
@@ -125,6 +122,7 @@ fn has_missed_echo(link: &LinkReport, now: Moment) -> bool {
 mod tests {
     use super::*;
     use libqdevice::base::NodeName;
+    use libqdevice::base::NodeState;
     use libqdevice::report::ConnectionState;
 
     fn missing_after(change: impl FnOnce(&mut BackingServer, Moment)) -> String {

@@ -138,16 +138,10 @@ const RULES: [&str; 3] = [
     TWO_NODE,
 ];
 
-/// Whether votequorum has the flag of a key in section `quorum`.
-fn runs_with(view: &QuorumView, key: &str) -> bool {
-    let flag = key.trim_start_matches("quorum.").replace('_', "-");
-    view.flags.contains(&flag)
-}
-
 fn check_excluding_keys(conf: &CorosyncConf, view: &QuorumView) -> Option<Finding> {
     let mut keys = EXCLUDED_UNTIL_RESTART.to_vec();
     // A key that is still in the file has a finding of its own.
-    keys.retain(|key| runs_with(view, key) && !conf.is_set(key));
+    keys.retain(|key| view.runs_with(key) && !conf.is_set(key));
     if keys.is_empty() {
         return None;
     }
@@ -164,11 +158,11 @@ fn check_excluding_keys(conf: &CorosyncConf, view: &QuorumView) -> Option<Findin
 
 fn check_wait_for_all(conf: &CorosyncConf, view: &QuorumView) -> Option<Finding> {
     // two_node implies wait_for_all, and has a finding of its own.
-    if runs_with(view, "quorum.two_node") {
+    if view.runs_with("quorum.two_node") {
         return None;
     }
     let key = "quorum.wait_for_all";
-    let text = match (conf.is_set(key), runs_with(view, key)) {
+    let text = match (conf.is_set(key), view.runs_with(key)) {
         (true, false) => format!("corosync.conf sets {key}, but corosync is running without it"),
         (false, true) => {
             format!("corosync is still running with {key}, which corosync.conf does not set")

@@ -50,9 +50,8 @@ pub(crate) fn no_quorum(code: Code, view: &QuorumView, cause: &str, remedy: Fix)
 
 /// Finds problems of votequorum that do not go away by themselves.
 pub(crate) fn check_state(view: &QuorumView, conf: &CorosyncConf, edit: Edit) -> Vec<Finding> {
-    let has = |flag: &str| view.flags.iter().any(|found| found == flag);
     let mut findings = Vec::new();
-    if has("two-node") {
+    if view.has_flag("two-node") {
         let remedy = if conf.is_set(TWO_NODE) {
             edit.remedy_for_device(Remedy::Remove(TWO_NODE))
         } else {

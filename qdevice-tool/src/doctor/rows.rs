@@ -45,7 +45,7 @@ pub(super) type Rows = Vec<(SingleFailure, usize)>;
 
 /// An error says why the rows are unknown.
 pub(super) fn rows(situation: &Situation, view: &QuorumView) -> Result<Rows, Doubt> {
-    if has_flag(view, "auto-tie-breaker") {
+    if view.has_flag("auto-tie-breaker") {
         return Err(Doubt::AutoTieBreaker);
     }
     if !situation.has_device() {
@@ -99,8 +99,4 @@ fn closest_halves(view: &QuorumView, members: &[NodeId]) -> Vec<Vec<NodeId>> {
         .iter()
         .partition(|node| lighter.is_some_and(|set| set.contains(node)));
     vec![left, right]
-}
-
-pub(super) fn has_flag(view: &QuorumView, wanted: &str) -> bool {
-    view.flags.iter().any(|flag| flag == wanted)
 }

@@ -175,11 +175,8 @@ impl Situation {
 
     /// Returns the nodes of this partition, ordered by id.
     pub(super) fn members(&self) -> Vec<NodeId> {
-        let Some(view) = self.view() else {
-            return Vec::new();
-        };
-        let known = view.nodes.iter().map(|node| node.id);
-        let mut members: Vec<NodeId> = known.filter(|node| view.is_member(*node)).collect();
+        let voters = self.view().into_iter().flat_map(QuorumView::members);
+        let mut members: Vec<NodeId> = voters.map(|voter| voter.id).collect();
         members.sort_unstable();
         members
     }

@@ -6,7 +6,7 @@ use super::harm::{Doubt, Harm, Remark, describe};
 use super::hosts;
 use super::machines::arbiters_lost_with_nodes;
 use super::proxmox::has_device_only_in_copy;
-use super::rows::{forecast, has_flag, rows};
+use super::rows::{forecast, rows};
 use super::situation::Situation;
 use super::state::prevents_connection;
 use crate::site::{Pacemaker, Sbd};
@@ -139,7 +139,7 @@ impl Assessment {
             predicted.push(Harm::ClusterStops(fatal.to_vec()));
         }
         predicted.extend(stopping_members(situation));
-        if has_flag(view, "two-node") {
+        if view.has_flag("two-node") {
             predicted.push(Harm::TwoNode);
         } else if rows.iter().flatten().any(|(_, serving)| *serving > 1) {
             predicted.push(Harm::SplitBrain);

@@ -12,7 +12,7 @@ use anyhow::Result;
 use libqdevice::client::ClientConfig;
 use libqdevice::corosync_conf::{Conflict, CorosyncConf};
 use libqdevice::report::fix::{self, Place, by_hand};
-use libqdevice::report::{BackingServer, DeviceReport, QuorumView, VoterReport};
+use libqdevice::report::{BackingServer, DeviceReport, VoterReport};
 use std::mem::discriminant;
 use tool_common::service::Start;
 use tool_common::words::sentence;
@@ -223,11 +223,7 @@ fn has_lowered_votes(node: Node<'_>) -> bool {
 /// Whether a member has other votes than corosync.conf gives it.
 fn has_changed_node_votes(node: Node<'_>) -> bool {
     let differs = |voter: &VoterReport| voter.votes != node.conf.votes_of(voter.id);
-    node.view().is_some_and(|view| members(view).any(differs))
-}
-
-fn members(view: &QuorumView) -> impl Iterator<Item = &VoterReport> {
-    view.nodes.iter().filter(|voter| view.is_member(voter.id))
+    node.view().is_some_and(|view| view.members().any(differs))
 }
 
 fn loss_of_quorum(node: Node<'_>) -> String {
@@ -451,10 +447,10 @@ impl<'a> State<'a> {
         let has_enough = if let Some(loaded) = &self.loaded {
             // A node that has not loaded its file keeps its votes, so the lower number is the safe one.
             let votes = |voter: &VoterReport| voter.votes.min(self.node.conf.votes_of(voter.id));
-            loaded.is_quorate(members(view).map(votes).map(u64::from).sum(), has_vote)
+            loaded.is_quorate(view.members().map(votes).map(u64::from).sum(), has_vote)
         } else {
             let of_device = if has_vote { view.device_votes } else { 0 };
-            members(view).map(|voter| voter.votes).sum::<u32>() + of_device >= view.quorum
+            view.members().map(|voter| voter.votes).sum::<u32>() + of_device >= view.quorum
         };
         view.quorate && has_enough
     }

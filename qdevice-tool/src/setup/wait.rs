@@ -2,7 +2,7 @@
 
 use super::retry::retry;
 use crate::refusal::DOCTOR;
-use crate::site::{Node, Site, Votequorum, awaited_after_join, not_joined};
+use crate::site::{Node, Site, Votequorum, not_joined};
 use crate::{order, outcome, reports};
 use anyhow::{Context as _, Result, anyhow, bail};
 use libqdevice::base::{NodeId, Vote};
@@ -174,7 +174,7 @@ pub(super) fn nodes_to_join(
     }
     // After a change of the arbiter, the daemons of the other nodes still have the earlier one.
     if before.has_used_device() {
-        missing.extend(awaited_after_join(report, &[AwaitedFor::Configuration]));
+        missing.extend(report.awaited_after_join(&[AwaitedFor::Configuration]));
     }
     missing
 }

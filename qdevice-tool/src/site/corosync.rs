@@ -108,14 +108,8 @@ impl Corosync {
 
     /// Returns the keys with which corosync runs until its next start, and which exclude a quorum device.
     pub(crate) fn excluding_keys(&self) -> Vec<&'static str> {
-        let runs_with = |key: &&str| {
-            let flag = key.trim_start_matches("quorum.").replace('_', "-");
-            self.view.flags.contains(&flag)
-        };
-        EXCLUDED_UNTIL_RESTART
-            .into_iter()
-            .filter(runs_with)
-            .collect()
+        let keys = EXCLUDED_UNTIL_RESTART.into_iter();
+        keys.filter(|key| self.view.runs_with(key)).collect()
     }
 
     /// Returns the expected votes that `expected_votes_tracking` has stored. No reload and no command lowers them.

@@ -1,7 +1,7 @@
 //! corosync-qdevice on this node. It need not run.
 
 use super::corosync::COROSYNC;
-use super::outdated::{old_settings, started_hosts};
+use super::outdated::old_settings;
 use super::{Known, known};
 use corosync_net_certutil::NodeCertificates;
 use libqdevice::base::NodeId;
@@ -189,7 +189,7 @@ impl Daemon {
             let (host, port) = self.arbiter_in_text.clone()?;
             return Some((server_names(&host).map(str::to_owned).collect(), port));
         };
-        Some((started_hosts(report), report.server.port))
+        Some((report.configured_arbiters(), report.server.port))
     }
 
     /// Whether the heuristics of a new daemon can outlast the vote of this one. See "Restarts" in docs/reference/timing.md.
@@ -244,14 +244,7 @@ fn arbiter_in(status: &str) -> Option<(String, u16)> {
 
 /// Returns the nodes on which a daemon that waits after `join` has not seen another daemon.
 pub(crate) fn not_joined(report: &DeviceReport) -> Vec<NodeId> {
-    awaited_after_join(report, &[AwaitedFor::Connection])
-}
-
-/// Returns the nodes for which a daemon waits after `join`, for one of these reasons.
-pub(crate) fn awaited_after_join(report: &DeviceReport, reasons: &[AwaitedFor]) -> Vec<NodeId> {
-    let awaited = report.joining.iter().flatten();
-    let matching = awaited.filter(|one| reasons.contains(&one.reason));
-    matching.map(|one| one.node).collect()
+    report.awaited_after_join(&[AwaitedFor::Connection])
 }
 
 /// Whether the next daemon will have an agreement. It gets one only from the file, whatever the present daemon reports.

@@ -36,8 +36,7 @@ pub(crate) use conf::{
 };
 pub(crate) use corosync::{COROSYNC, Corosync, END_TRACKED_VOTES, RESTORE_DEVICE, corosync_log};
 pub(crate) use daemon::{
-    CHANGE_MARKER, Daemon, INTERRUPTED_FILE, Process, QDEVICE, awaited_after_join,
-    has_change_marker, not_joined,
+    CHANGE_MARKER, Daemon, INTERRUPTED_FILE, Process, QDEVICE, has_change_marker, not_joined,
 };
 pub(crate) use fencing::Fencing;
 pub(crate) use names::{Addresses, is_of_family, resolve};

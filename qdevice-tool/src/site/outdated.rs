@@ -29,24 +29,12 @@ impl fmt::Display for OldSetting {
     }
 }
 
-/// Returns the arbiters that corosync.conf had when the daemon started.
-pub(super) fn started_hosts(report: &DeviceReport) -> Vec<String> {
-    match &report.agreement {
-        Some(agreement) => agreement.configured.clone(),
-        None => report
-            .all_servers()
-            .into_iter()
-            .map(|server| server.host)
-            .collect(),
-    }
-}
-
 /// Returns the settings in which the next daemon would differ from the one that runs.
 pub(crate) fn old_settings(report: &DeviceReport, config: &ClientConfig) -> Vec<OldSetting> {
     let server = &report.server;
     let servers = config.each_server();
     let wanted: BTreeSet<&str> = servers.iter().map(|server| &*server.host).collect();
-    let started = started_hosts(report);
+    let started = report.configured_arbiters();
     let used: BTreeSet<&str> = started.iter().map(String::as_str).collect();
     let names = |set: &BTreeSet<&str>| set.iter().copied().collect::<Vec<_>>().join(", ");
     let algorithm = config.strategy.algorithm();

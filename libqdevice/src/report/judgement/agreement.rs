@@ -14,10 +14,10 @@ pub(super) const USE_ONE_SERVER: &str = "make sure that each arbiter's name reso
 impl Case<'_> {
     pub(super) fn joining(&self) -> Words {
         if self.waits_for_join() {
-            return self.not_joined(&self.awaited_after_join(AwaitedFor::Connection));
+            return self.not_joined(&self.report.awaited_after_join(&[AwaitedFor::Connection]));
         }
-        let differing = self.awaited_after_join(AwaitedFor::Configuration);
-        let elsewhere = self.awaited_after_join(AwaitedFor::OtherServer);
+        let differing = self.report.awaited_after_join(&[AwaitedFor::Configuration]);
+        let elsewhere = self.report.awaited_after_join(&[AwaitedFor::OtherServer]);
         let all: Vec<NodeId> = self
             .report
             .joining

@@ -67,24 +67,11 @@ impl<'a> Case<'a> {
         })
     }
 
-    /// Returns the nodes that this node waits for after `join`, for this reason.
-    pub(super) fn awaited_after_join(&self, reason: AwaitedFor) -> Vec<NodeId> {
-        self.report
-            .joining
-            .iter()
-            .flatten()
-            .filter(|one| one.reason == reason)
-            .map(|one| one.node)
-            .collect()
-    }
-
     /// Whether the next step is to run `join` on other nodes. The nodes that are up must first agree among themselves.
     pub(super) fn waits_for_join(&self) -> bool {
-        let missing = self.awaited_after_join(AwaitedFor::Connection);
-        let do_members_agree = self
-            .awaited_after_join(AwaitedFor::Configuration)
-            .is_empty()
-            && self.awaited_after_join(AwaitedFor::OtherServer).is_empty();
+        let missing = self.report.awaited_after_join(&[AwaitedFor::Connection]);
+        let disagreements = [AwaitedFor::Configuration, AwaitedFor::OtherServer];
+        let do_members_agree = self.report.awaited_after_join(&disagreements).is_empty();
         missing
             .iter()
             .any(|node| do_members_agree || !self.absent.contains(node))

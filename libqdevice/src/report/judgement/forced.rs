@@ -53,8 +53,7 @@ impl Case<'_> {
     /// Without votequorum, assumes the usual votes. The daemon checks the real ones when it gets the command.
     fn has_enough_votes_with_device(&self) -> bool {
         if let Some(view) = self.votequorum {
-            let members = view.nodes.iter().filter(|node| view.is_member(node.id));
-            let votes: u64 = members.map(|node| u64::from(node.votes)).sum();
+            let votes: u64 = view.members().map(|node| u64::from(node.votes)).sum();
             return votes + u64::from(view.device_votes) >= view.quorum.into();
         }
         // After a start, votequorum expects fewer votes than all nodes and the device have.

@@ -250,7 +250,7 @@ impl Case<'_> {
 
 /// Whether a node that the arbiter has chosen casts no vote, because votequorum has ended its wait for all nodes too early.
 fn has_lost_wait(view: &QuorumView) -> bool {
-    view.flags.iter().any(|flag| flag == "wait-for-all") && !view.has_vote(view.node)
+    view.has_flag("wait-for-all") && !view.has_vote(view.node)
 }
 
 /// Second fix for a partition that waits for all nodes.

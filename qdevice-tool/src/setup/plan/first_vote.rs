@@ -4,7 +4,7 @@
 
 use crate::setup::step::{Plan, Step, Stored};
 use crate::setup::wish::Answers;
-use crate::site::{Node, awaited_after_join};
+use crate::site::Node;
 use anyhow::{Result, bail};
 use corosync_net_certutil::Enrolment;
 use libqdevice::client::ClientConfig;
@@ -93,7 +93,7 @@ impl Plan {
 /// Fails if the daemon may count other arbiters than a node that is up. A take-over vouches only for the nodes that are off.
 fn check_peers_agree(node: Node<'_>, report: &DeviceReport) -> Result<()> {
     let reasons = [AwaitedFor::Configuration, AwaitedFor::OtherServer];
-    let differing = awaited_after_join(report, &reasons);
+    let differing = report.awaited_after_join(&reasons);
     if !differing.is_empty() {
         let reason = format!(
             "This node and {} may be using different arbiters, so a split could leave both halves quorate",

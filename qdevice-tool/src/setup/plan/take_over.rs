@@ -187,8 +187,7 @@ fn votes_without_device(node: Node<'_>) -> Option<(u32, u32)> {
     if !view.quorate || node.peers().iter().any(|peer| view.has_vote(*peer)) {
         return None;
     }
-    let members = view.nodes.iter().filter(|voter| view.is_member(voter.id));
-    Some((members.map(|voter| voter.votes).sum(), view.quorum))
+    Some((view.members().map(|voter| voter.votes).sum(), view.quorum))
 }
 
 #[cfg(test)]
