@@ -158,12 +158,8 @@ impl<'a> Cluster<'a> {
     fn node_table(&self, width: u16) -> String {
         let names = self.report.names();
         let connected = self.report.nodes.iter().map(|node| {
-            let address = words::address(&node.address);
             let cells = [
-                address
-                    .rsplit_once(':')
-                    .map_or(address, |(host, _)| host)
-                    .to_owned(),
+                doctor::ip(node).to_owned(),
                 node.protection.word().to_owned(),
                 names.list(&node.membership),
                 vote(node).to_owned(),

@@ -7,7 +7,6 @@ use libqdevice::server::QnetdSettings;
 use libqdevice::settings::{Deprecated, Settings, SettingsError, bool_word, number, split};
 use libqdevice::wire::{MsgType, algorithm_number};
 use std::ffi::OsString;
-use std::fmt::Write;
 
 /// Name of the program, printed before its messages.
 pub(crate) const NAME: &str = "corosync-qnetd";
@@ -130,7 +129,7 @@ pub(crate) fn read(
     args: impl IntoIterator<Item = OsString>,
     deprecated: &mut Vec<Deprecated>,
 ) -> Result<Invocation, CliError> {
-    let mut cli = Cli::default();
+    let (mut cli, mut debug) = (Cli::default(), 0_u8);
     for given in parse(&command(), args) {
         let Given {
             letter,
@@ -143,11 +142,13 @@ pub(crate) fn read(
             '-' => return Ok(Invocation::ShowHelp),
             'h' => return Ok(Invocation::ShowUsage),
             'v' => return Ok(Invocation::ShowVersion),
+            'd' => debug = debug.saturating_add(1),
             _ => cli
                 .take(letter, value, deprecated)
                 .map_err(|error| CliError::Value(error.to_string()))?,
         }
     }
+    cli.debug = Debug::of_count(debug);
     Ok(Invocation::Serve(Box::new(cli)))
 }
 
@@ -215,7 +216,6 @@ impl Cli {
         match letter {
             '4' => self.listen.family = Family::V4,
             '6' => self.listen.family = Family::V6,
-            'd' => self.debug = raise_debug(self.debug),
             'f' => self.place = Place::Foreground,
             'c' => {
                 self.client_cert_required =
@@ -261,13 +261,6 @@ enum ValueError {
     Setting(#[from] SettingsError),
 }
 
-fn raise_debug(debug: Debug) -> Debug {
-    match debug {
-        Debug::Hidden => Debug::Shown,
-        Debug::Shown | Debug::Raised => Debug::Raised,
-    }
-}
-
 fn max_clients(text: &str) -> Result<Option<u64>, ValueError> {
     match number(text, 10).map(u64::try_from) {
         Some(Ok(0)) => Ok(None),
@@ -306,28 +299,17 @@ pub(crate) fn usage() -> String {
 
 /// Returns the text of `-v`.
 pub(crate) fn version() -> String {
-    let mut text = format!(
-        "Corosync Qdevice Network Daemon, version '{}'\n\nSupported algorithms: ",
-        env!("CARGO_PKG_VERSION")
-    );
     let algorithms =
-        Algorithm::ALL.map(|algorithm| (algorithm.title(), algorithm_number(algorithm)));
-    list(&mut text, algorithms);
-    text.push_str("\nSupported message types: ");
-    list(
-        &mut text,
-        MsgType::upstream().map(|msg_type| (msg_type.title(), msg_type.number())),
-    );
-    text.push('\n');
-    text
-}
-
-fn list(text: &mut String, entries: impl IntoIterator<Item = (&'static str, u16)>) {
-    let mut separator = "";
-    for (name, number) in entries {
-        let _ = write!(text, "{separator}{name} ({number})");
-        separator = ", ";
-    }
+        Algorithm::ALL.map(|one| format!("{} ({})", one.title(), algorithm_number(one)));
+    let messages: Vec<String> = MsgType::upstream()
+        .map(|one| format!("{} ({})", one.title(), one.number()))
+        .collect();
+    format!(
+        "Corosync Qdevice Network Daemon, version '{}'\n\nSupported algorithms: {}\nSupported message types: {}\n",
+        env!("CARGO_PKG_VERSION"),
+        algorithms.join(", "),
+        messages.join(", ")
+    )
 }
 
 #[cfg(test)]

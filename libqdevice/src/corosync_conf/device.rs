@@ -1,7 +1,7 @@
 //! Changes of the quorum device that keep every setting which they do not concern.
 
 use super::edit::{DEVICE, Existing, NET, Refusal};
-use super::reader::{Item, Line};
+use super::reader::{Item, Line, joined};
 use super::votequorum::{EXPECTED, TWO_NODE};
 use super::{CorosyncConf, Remedy};
 use crate::base::Algorithm;
@@ -90,8 +90,7 @@ impl CorosyncConf {
     fn concerns_device(&self, line: &Line) -> bool {
         let path = match &line.item {
             Item::Start(section) | Item::End(section) => self.sections[*section].path.clone(),
-            Item::Key(key) if self.sections[key.section].path.is_empty() => key.name.clone(),
-            Item::Key(key) => format!("{}.{}", self.sections[key.section].path, key.name),
+            Item::Key(key) => joined(&self.sections[key.section].path, &key.name),
             Item::Nothing => return false,
         };
         path.strip_prefix(DEVICE)

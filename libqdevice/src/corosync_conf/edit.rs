@@ -1,6 +1,6 @@
 //! Adds a quorum device to `corosync.conf`.
 
-use super::reader::{Item, Key, Line, Section};
+use super::reader::{Item, Key, Line, Section, joined};
 use super::votequorum::{DEVICE_VOTES, EXPECTED};
 use super::{ConfFault, Conflict, CorosyncConf, Problem, Remedy};
 
@@ -259,13 +259,7 @@ fn is_key(sections: &[Section], line: &Line, path: &str) -> bool {
     let Item::Key(key) = &line.item else {
         return false;
     };
-    match &*sections[key.section].path {
-        "" => key.name == path,
-        section => path
-            .strip_prefix(section)
-            .and_then(|rest| rest.strip_prefix('.'))
-            .is_some_and(|name| name == key.name),
-    }
+    joined(&sections[key.section].path, &key.name) == path
 }
 
 /// Returns the blanks at the beginning of a line.

@@ -359,7 +359,7 @@ fn name(text: &[u8]) -> &[u8] {
     name
 }
 
-fn joined(path: &str, name: &str) -> String {
+pub(super) fn joined(path: &str, name: &str) -> String {
     if path.is_empty() {
         name.to_owned()
     } else {

@@ -68,7 +68,7 @@ impl Record {
 pub(super) const MAX_MAIL_LINE: usize = 990;
 
 /// Returns the longest start of a text that has at most `limit` bytes.
-pub(super) fn prefix(text: &str, limit: usize) -> &str {
+pub(crate) fn prefix(text: &str, limit: usize) -> &str {
     (0..=limit.min(text.len()))
         .rev()
         .find_map(|end| text.get(..end))

@@ -1,7 +1,7 @@
 //! Descriptions of events as sentences, for hooks that send mail and for `--watch`.
 
 use super::{Event, EventKind};
-use crate::base::{NodeId, Vote, VoteReason};
+use crate::base::{NodeNames, Vote, VoteReason};
 use crate::report::HealthLevel;
 use crate::report::phrases::with_port;
 use std::fmt;
@@ -68,11 +68,12 @@ impl fmt::Display for Event {
                 "Node {host} at {address} has joined cluster {cluster} with a token"
             ),
             EventKind::MembershipReported { ring, membership } => {
-                let nodes = ids(membership);
+                let nodes = NodeNames::default().list(membership);
                 write!(f, "{first} is in ring {ring} with nodes {nodes}")
             }
             EventKind::ConfigurationReported { configured, .. } => {
-                write!(f, "{first} is configured with nodes {}", ids(configured))
+                let nodes = NodeNames::default().list(configured);
+                write!(f, "{first} is configured with nodes {nodes}")
             }
             EventKind::QuorumReported { quorum } => write!(f, "{first} is {quorum}"),
             EventKind::HeuristicsChanged => write!(
@@ -141,9 +142,4 @@ fn reason_text(word: &str) -> &'static str {
         .find(|reason| reason.word() == word)
         .unwrap_or(VoteReason::Unknown)
         .clause()
-}
-
-fn ids(nodes: &[NodeId]) -> String {
-    let nodes: Vec<String> = nodes.iter().map(ToString::to_string).collect();
-    nodes.join(", ")
 }

@@ -1,5 +1,6 @@
 //! Client side of the local socket.
 
+use super::sockets::is_closed_by_peer;
 use crate::ipc::Status;
 use std::io::{self, BufRead, BufReader, ErrorKind, Read, Write};
 use std::os::unix::net::UnixStream;
@@ -43,7 +44,7 @@ pub fn ask(
 ) -> Result<Status, AskError> {
     match daemon.write_all(line) {
         // The daemon may have replied already and closed the connection.
-        Err(error) if is_closed(&error) => {}
+        Err(error) if is_closed_by_peer(&error) => {}
         result => result.map_err(AskError::Send)?,
     }
     let mut answer = BufReader::new(daemon);
@@ -61,7 +62,7 @@ pub fn ask(
 fn read_status(answer: &mut impl BufRead) -> Result<Status, AskError> {
     let mut line = Vec::new();
     match answer.take(STATUS_MAX).read_until(b'\n', &mut line) {
-        Err(error) if is_closed(&error) => return Err(AskError::NoAnswer),
+        Err(error) if is_closed_by_peer(&error) => return Err(AskError::NoAnswer),
         result => result.map_err(AskError::Read)?,
     };
     match line.strip_suffix(b"\n") {
@@ -81,13 +82,6 @@ fn pass_on(answer: &mut impl Read, out: &mut dyn Write) -> Result<(), AskError> 
             Err(error) => return Err(AskError::Read(error)),
         }
     }
-}
-
-fn is_closed(error: &io::Error) -> bool {
-    matches!(
-        error.kind(),
-        ErrorKind::BrokenPipe | ErrorKind::ConnectionReset
-    )
 }
 
 /// Maximum length of a socket path, in bytes.

@@ -99,7 +99,8 @@ pub fn remove(path: &Path) -> io::Result<()> {
     durable::sync_name(path)
 }
 
-fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
+/// Returns the path with this text appended to it.
+pub fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
     let mut name = OsString::from(path);
     name.push(suffix);
     name.into()

@@ -1,6 +1,6 @@
 //! Nodes and servers in English sentences.
 
-use crate::base::{NodeId, NodeNames, shell_command};
+use crate::base::{NodeId, NodeNames, TlsSupport, shell_command};
 
 /// Formats a list of nodes: `db1`, `db1 and node 2`, `nodes 1, 2 and 3`. An empty list gives `no node`.
 pub fn nodes(names: &NodeNames, ids: &[NodeId]) -> String {
@@ -23,6 +23,15 @@ pub fn with_port(host: &str, port: u16) -> String {
         format!("[{}]:{port}", host.escape_debug())
     } else {
         format!("{}:{port}", host.escape_debug())
+    }
+}
+
+/// Returns the TLS mode as written in corosync.conf and on the command line.
+pub const fn tls_word(tls: TlsSupport) -> &'static str {
+    match tls {
+        TlsSupport::Unsupported => "off",
+        TlsSupport::Supported => "on",
+        TlsSupport::Required => "required",
     }
 }
 

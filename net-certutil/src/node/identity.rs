@@ -3,7 +3,7 @@
 use crate::node::database::{BUNDLE_FILE, check_replaceable};
 use crate::shared::env::Env;
 use crate::shared::failure::Failure;
-use crate::shared::files::{Owner, lock};
+use crate::shared::files::{Owner, beside, lock};
 use crate::shared::inventory::newest;
 use crate::shared::new_database::{NewDatabase, StagedFile};
 use chrono::Utc;
@@ -16,7 +16,7 @@ use libqdevice::io::durable;
 use openssl::x509::X509;
 use std::fs;
 use std::io;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 /// Certificate and key of a node, and the CA of its server.
 pub(crate) struct NewIdentity {
@@ -48,7 +48,7 @@ impl NewIdentity {
     pub(crate) fn store(self, env: &mut Env<'_>, configured: Option<&str>) -> Result<(), Failure> {
         let dir = env.database(Side::Node);
         if Database::files(&dir).is_none() {
-            return self.create(env, &dir, Owner::root());
+            return self.create(&dir, Owner::root());
         }
         let trusts_server = {
             let database = Database::open(&dir, Access::Read)?;
@@ -89,7 +89,7 @@ impl NewIdentity {
     }
 
     /// Creates the database without printing messages.
-    fn create(&self, env: &Env<'_>, dir: &Path, owner: Owner) -> Result<(), Failure> {
+    fn create(&self, dir: &Path, owner: Owner) -> Result<(), Failure> {
         let bundle = self.bundle()?;
         let new = NewDatabase {
             dir,
@@ -99,26 +99,20 @@ impl NewIdentity {
             dir_mode: 0o770,
             mode: 0o660,
         };
-        let (mut out, mut err) = (io::sink(), io::sink());
-        let mut silent = Env {
-            program: env.program.clone(),
-            etc: env.etc.clone(),
-            database: env.database.clone(),
-            out: &mut out,
-            err: &mut err,
-            unwritten: None,
-        };
-        new.create(&mut silent, |_, database, staging, owner| {
-            database.import_certificate(&self.authority, AUTHORITY_NICKNAME)?;
-            database.trust_authority(&self.authority, Side::Node)?;
-            database.import_key(&self.own.key)?;
-            database.import_certificate(&self.own.certificate, CLUSTER_NICKNAME)?;
-            staging.write(BUNDLE_FILE, &bundle)?;
-            Ok(vec![StagedFile {
-                name: BUNDLE_FILE,
-                file_owner: owner.with_mode(0o600),
-            }])
-        })
+        let (result, _messages) = Env::capture(Side::Node, dir, |env| {
+            new.create(env, |_, database, staging, owner| {
+                database.import_certificate(&self.authority, AUTHORITY_NICKNAME)?;
+                database.trust_authority(&self.authority, Side::Node)?;
+                database.import_key(&self.own.key)?;
+                database.import_certificate(&self.own.certificate, CLUSTER_NICKNAME)?;
+                staging.write(BUNDLE_FILE, &bundle)?;
+                Ok(vec![StagedFile {
+                    name: BUNDLE_FILE,
+                    file_owner: owner.with_mode(0o600),
+                }])
+            })
+        });
+        result
     }
 
     /// Replaces the database by a new one. Keeps the old database under another name.
@@ -136,7 +130,7 @@ impl NewIdentity {
             Ok(()) | Err(_) => {}
         }
         // The daemon may run as the owner of the old database.
-        self.create(env, &new, Owner::of(dir))?;
+        self.create(&new, Owner::of(dir))?;
         // The file names its own directory.
         let modules = new.join("pkcs11.txt");
         fs::write(&modules, Database::module_list(dir))
@@ -162,10 +156,4 @@ impl NewIdentity {
         };
         Ok(bundle.to_der(CLUSTER_NICKNAME)?.to_vec())
     }
-}
-
-fn beside(dir: &Path, suffix: &str) -> PathBuf {
-    let mut name = dir.file_name().unwrap_or_default().to_owned();
-    name.push(format!(".{suffix}"));
-    dir.with_file_name(name)
 }

@@ -6,10 +6,10 @@
 use crate::server::archive::{self, Backup, Files};
 use crate::server::ca::{AUTHORITY_FILE, existing_authority};
 use crate::server::daemon::control;
-use crate::server::database_dir::{self, FILES, beside, is_ours, server_dir};
+use crate::server::database_dir::{self, FILES, is_ours, server_dir};
 use crate::server::joined::JoinedDir;
 use crate::shared::failure::Failure;
-use crate::shared::files::{lock, names_in};
+use crate::shared::files::{beside, lock, names_in};
 use chrono::Utc;
 use libqdevice::certs::{
     CertError, Database, DenyList, Identity, LockedDir, MOVED_SUFFIX, SERVER_NICKNAME, Side,

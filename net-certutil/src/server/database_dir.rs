@@ -5,7 +5,7 @@
 //! while it has the file with the certificates, so that file leaves first and arrives last.
 
 use crate::server::joined::JoinedDir;
-use crate::shared::files::{Owner, names_in};
+use crate::shared::files::{Owner, beside, names_in};
 use crate::shared::other_files::other_file;
 use chrono::Utc;
 use libqdevice::certs::DenyList;
@@ -82,13 +82,6 @@ pub(super) fn spare(dir: &Path, suffix: &str) -> PathBuf {
 /// Returns a [`spare`] path for a database that is no longer used.
 pub(super) fn old(dir: &Path) -> PathBuf {
     spare(dir, &format!("old-{}", Utc::now().format("%Y%m%d%H%M%S")))
-}
-
-/// Returns the path with a dot and a suffix after its name.
-pub(super) fn beside(path: &Path, suffix: &str) -> PathBuf {
-    let mut name = path.file_name().unwrap_or_default().to_owned();
-    name.push(format!(".{suffix}"));
-    path.with_file_name(name)
 }
 
 /// Whether a file system or another directory is mounted on `dir`. A link is not a mount point.

@@ -4,6 +4,7 @@ use chrono::Utc;
 use libqdevice::certs::FileOwner;
 use libqdevice::io::corosync_conf::read;
 use libqdevice::io::durable;
+use libqdevice::io::stored_file::with_suffix;
 use std::fs::{self, OpenOptions};
 use std::io::{self, ErrorKind, Write as _};
 use std::os::unix::fs::OpenOptionsExt as _;
@@ -17,7 +18,7 @@ pub(super) fn replace(file: &Path, old: &[u8], new: &[u8]) -> io::Result<PathBuf
     let target = fs::canonicalize(file)?;
     let owner = FileOwner::of(&target).map_err(io::Error::other)?;
     let kept = TempFile::copy(&target, owner, old)?;
-    let written = TempFile::write(with_suffix(&kept.0, "new"), owner, new)?;
+    let written = TempFile::write(with_suffix(&kept.0, ".new"), owner, new)?;
     if read(&target)? != old {
         let changed = "another program has just changed it. Try again";
         return Err(io::Error::other(changed));
@@ -53,7 +54,7 @@ impl TempFile {
     fn copy(file: &Path, owner: FileOwner, bytes: &[u8]) -> io::Result<Self> {
         let mut time = Utc::now();
         loop {
-            let path = with_suffix(file, &time.format("%Y%m%d%H%M%S").to_string());
+            let path = with_suffix(file, &time.format(".%Y%m%d%H%M%S").to_string());
             match Self::write(path, owner, bytes) {
                 Err(error) if error.kind() == ErrorKind::AlreadyExists => {
                     time += chrono::Duration::seconds(1);
@@ -98,13 +99,6 @@ fn overwrite(path: &Path, bytes: &[u8]) -> io::Result<()> {
     file.write_all(bytes)?;
     file.set_len(bytes.len() as u64)?;
     file.sync_all()
-}
-
-fn with_suffix(file: &Path, suffix: &str) -> PathBuf {
-    let mut path = file.as_os_str().to_owned();
-    path.push(".");
-    path.push(suffix);
-    path.into()
 }
 
 #[cfg(test)]

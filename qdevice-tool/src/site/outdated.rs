@@ -1,8 +1,8 @@
 //! Differences between corosync.conf and the settings with which the daemon runs.
 
-use libqdevice::base::TlsSupport;
 use libqdevice::client::ClientConfig;
 use libqdevice::report::DeviceReport;
+use libqdevice::report::phrases::tls_word;
 use std::collections::BTreeSet;
 use std::fmt;
 use tool_common::words;
@@ -38,10 +38,11 @@ pub(crate) fn old_settings(report: &DeviceReport, config: &ClientConfig) -> Vec<
     let used: BTreeSet<&str> = started.iter().map(String::as_str).collect();
     let names = |set: &BTreeSet<&str>| set.iter().copied().collect::<Vec<_>>().join(", ");
     let algorithm = config.strategy.algorithm();
+    let tls = |mode| tls_word(mode).to_owned();
     let values = [
         ("host", names(&used), names(&wanted)),
         ("port", server.port.to_string(), config.port.to_string()),
-        ("tls", tls_word(server.tls), tls_word(config.tls)),
+        ("tls", tls(server.tls), tls(config.tls)),
         (
             "algorithm",
             server.algorithm.word().to_owned(),
@@ -66,14 +67,4 @@ pub(crate) fn old_settings(report: &DeviceReport, config: &ClientConfig) -> Vec<
     let settings = values.map(|(key, used, wanted)| OldSetting { key, used, wanted });
     let differs = |setting: &OldSetting| setting.used != setting.wanted;
     settings.into_iter().filter(differs).collect()
-}
-
-/// Returns the value in corosync.conf.
-fn tls_word(tls: TlsSupport) -> String {
-    let word = match tls {
-        TlsSupport::Unsupported => "off",
-        TlsSupport::Supported => "on",
-        TlsSupport::Required => "required",
-    };
-    word.to_owned()
 }

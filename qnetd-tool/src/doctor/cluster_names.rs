@@ -84,7 +84,7 @@ fn several_names(clusters: &[ClusterReport]) -> Vec<Finding> {
 type Partition<'a> = (RingId, &'a [NodeId], Vec<&'a NodeName>);
 type Member<'a> = (&'a ClusterReport, &'a NodeReport);
 
-pub(super) fn ip(node: &NodeReport) -> &str {
+pub(crate) fn ip(node: &NodeReport) -> &str {
     let address = words::address(&node.address);
     address.rsplit_once(':').map_or(address, |(ip, _)| ip)
 }

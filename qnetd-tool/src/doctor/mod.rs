@@ -18,6 +18,7 @@ mod files;
 mod shared_keys;
 mod verdict;
 
+pub(crate) use cluster_names::ip;
 pub(crate) use daemon::DAEMON;
 pub(crate) use verdict::Verdict;
 

@@ -15,6 +15,7 @@ use libqdevice::notify::Subscriber;
 use libqdevice::notify::bus::{
     self, BusService, Call, Interface, Listeners, Object, Objects, ask, instance_id, path,
 };
+use libqdevice::report::phrases::tls_word;
 use libqdevice::report::{Certificate, ClusterReport, HealthLevel, Moment};
 use libqdevice::server::{self, Cursor, Server};
 use objects::of_cluster;
@@ -304,15 +305,6 @@ impl Unread {
 
 /// Number of clusters that are read at once. Meanwhile, the hub serves no client.
 const PART: usize = 16;
-
-/// Returns the TLS mode as written on the command line.
-const fn tls_word(tls: TlsSupport) -> &'static str {
-    match tls {
-        TlsSupport::Unsupported => "off",
-        TlsSupport::Supported => "on",
-        TlsSupport::Required => "required",
-    }
-}
 
 pub(super) const fn micros(moment: Moment) -> u64 {
     moment.0.saturating_mul(1000)

@@ -1,4 +1,5 @@
 use crate::base::{ClusterName, Facts, NodeId, Repeats};
+use crate::events::prefix;
 use std::fmt;
 
 /// Structured fields of a log line as text, one for each field of the journal.
@@ -120,14 +121,6 @@ impl fmt::Display for Origin {
 /// Shortens a text to `max` bytes without splitting a character.
 pub(super) fn shorten(text: &mut String, max: usize) {
     text.truncate(prefix(text, max).len());
-}
-
-fn prefix(text: &str, max: usize) -> &str {
-    let mut end = max.min(text.len());
-    while !text.is_char_boundary(end) {
-        end -= 1;
-    }
-    &text[..end]
 }
 
 /// Whether a [subject](Fields::subject) is the connection to this peer. The failures of a program do not end with it.

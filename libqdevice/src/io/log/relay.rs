@@ -7,7 +7,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use tracing::field::{Field, Visit};
 use tracing::level_filters::LevelFilter;
-use tracing::subscriber::Interest;
 use tracing::{Event, Metadata, Subscriber};
 use tracing_subscriber::layer::{Context, Layer};
 
@@ -60,15 +59,7 @@ impl FromTracing {
 }
 
 impl<S: Subscriber> Layer<S> for FromTracing {
-    fn register_callsite(&self, metadata: &'static Metadata<'static>) -> Interest {
-        // `tracing` asks again whenever the limit changes.
-        if *metadata.level() <= self.limit() {
-            Interest::always()
-        } else {
-            Interest::never()
-        }
-    }
-
+    // `tracing` caches the result for each call site, and asks again whenever the limit changes.
     fn enabled(&self, metadata: &Metadata<'_>, _: Context<'_, S>) -> bool {
         *metadata.level() <= self.limit()
     }
