@@ -1,7 +1,7 @@
 //! Measures for how long the main loop stands still, so that the diagnosis does not blame the network. Diagnostic only.
 
-use libqdevice::base::{Facts, Level, Repeats, Time};
-use libqdevice::io::log::tell_of;
+use libqdevice::base::{Level, Time};
+use libqdevice::io::log::{counted, tell_of};
 
 #[derive(Debug, Default)]
 pub(crate) struct Stalls {
@@ -26,15 +26,10 @@ impl Stalls {
             self.recent.push((now, length));
         }
         if length >= SHORTEST_LOGGED {
-            let facts = Facts {
-                reason: Some("stalled"),
-                repeats: Repeats::Counted,
-                ..Facts::default()
-            };
             let text = format!(
                 "This daemon was stalled for at least {length} ms: either it was not scheduled or corosync did not respond"
             );
-            tell_of(Level::Warning, &facts, &text);
+            tell_of(Level::Warning, &counted("stalled"), &text);
         }
     }
 

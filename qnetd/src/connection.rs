@@ -2,9 +2,9 @@ use crate::handshakes::Handshake;
 use crate::hub::{Admitted, SharedHub, address_text};
 use crate::joins::Joins;
 use crate::mailbox::Mail;
-use libqdevice::base::{Facts, Level, Repeats};
+use libqdevice::base::{Facts, Level};
 use libqdevice::io::framed::{Framed, LinkError, Reading};
-use libqdevice::io::log::tell_of;
+use libqdevice::io::log::{counted, tell_of};
 use libqdevice::io::os_error::Numbered;
 use libqdevice::io::{fit_backoff, is_closed_by_peer};
 use libqdevice::server::{ClientCertificate, Event, PeerId};
@@ -293,9 +293,7 @@ impl Connection {
 fn facts<'a>(address: &'a str, reason: &'static str) -> Facts<'a> {
     Facts {
         peer: Some(address),
-        reason: Some(reason),
-        repeats: Repeats::Counted,
-        ..Facts::default()
+        ..counted(reason)
     }
 }
 

@@ -1,6 +1,6 @@
 use crate::handshakes::MAX_ACTIVE;
-use libqdevice::base::{Facts, Level, RejectReason, Repeats};
-use libqdevice::io::log::tell_of;
+use libqdevice::base::{Level, RejectReason};
+use libqdevice::io::log::{counted, tell_of};
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv6Addr};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -81,11 +81,7 @@ impl ConnectionLimit {
         };
         // No `peer` here: lines about all addresses then share one rate limit. Otherwise a client with many
         // addresses could flood the log.
-        let facts = Facts {
-            reason: Some(RejectReason::TooManyClients.word()),
-            repeats: Repeats::Counted,
-            ..Facts::default()
-        };
+        let facts = counted(RejectReason::TooManyClients.word());
         let text = format!(
             "Closing connection from {address}: {reason} (limit {limit}, derived from the open file limit)"
         );

@@ -1,8 +1,8 @@
 //! Options, access rights and errors of sockets.
 
-use super::log::tell_of;
+use super::log::{counted, tell_of};
 use super::os_error::Numbered;
-use crate::base::{Facts, Level, Millis, Repeats, vote_times};
+use crate::base::{Facts, Level, Millis, vote_times};
 use crate::settings::{Group, SettingsError};
 use crate::wire::Message;
 use nix::errno::Errno;
@@ -34,10 +34,8 @@ impl AcceptBackoff {
     /// Logs the error and starts the delay. `kind` names the kind of connection.
     pub fn begin(&mut self, kind: &str, error: &io::Error) {
         let facts = Facts {
-            reason: Some("not-accepted"),
             detail: Some(kind),
-            repeats: Repeats::Counted,
-            ..Facts::default()
+            ..counted("not-accepted")
         };
         let text = format!("Can't accept {kind} {}", Numbered(error));
         tell_of(Level::Error, &facts, &text);

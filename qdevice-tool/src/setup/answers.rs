@@ -116,7 +116,6 @@ fn try_disk(file: &Path) -> Option<String> {
 
 /// Returns the arbiters that a wish makes this node use.
 fn new_arbiters(node: Node<'_>, wish: &Wish) -> Vec<Address> {
-    let at = |hosts: &[String], port| hosts.iter().map(|host| Address::new(host, port)).collect();
     let present = node.present_device().ok();
     match wish {
         Wish::Join(join) => {
@@ -133,10 +132,10 @@ fn new_arbiters(node: Node<'_>, wish: &Wish) -> Vec<Address> {
             arbiters
         }
         Wish::SetArbiters(set) => match set.port.or(present.map(|config| config.port)) {
-            Some(port) => at(&set.hosts, port),
+            Some(port) => Address::each(&set.hosts, port),
             None => Vec::new(),
         },
-        Wish::Configure(hosts, port) => at(hosts, *port),
+        Wish::Configure(hosts, port) => Address::each(hosts, *port),
         Wish::Remove => Vec::new(),
     }
 }

@@ -43,10 +43,7 @@ pub(crate) fn check_earlier_arbiters(
         NewVote::OfConfiguredArbiters => status.configured_arbiters(),
         NewVote::Forced => Vec::new(),
     };
-    let [earlier, new]: [Vec<Address>; 2] = [earlier, new].map(|hosts| {
-        let at_port = |host: &String| Address::new(host, status.server.port);
-        hosts.iter().map(at_port).collect()
-    });
+    let [earlier, new] = [earlier, new].map(|hosts| Address::each(&hosts, status.server.port));
     let certificates = NodeCertificates::at(settings.net_nss_db_dir.into());
     let alive = answering(&certificates, &cluster, slice::from_ref(&earlier), &new);
     let absent = words::nodes(&status.names(), &absent);

@@ -86,6 +86,11 @@ impl Address {
         let host = host.to_owned();
         Self { host, port }
     }
+
+    /// Returns the addresses of these hosts, which all use the same port.
+    pub(super) fn each(hosts: &[String], port: u16) -> Vec<Self> {
+        hosts.iter().map(|host| Self::new(host, port)).collect()
+    }
 }
 
 impl fmt::Display for Address {

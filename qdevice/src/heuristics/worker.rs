@@ -4,10 +4,10 @@ use super::groups::Groups;
 use super::process::{Event, execute};
 use super::run::Run;
 use super::{Limits, RunRequest};
-use libqdevice::base::{Facts, Heuristics, Level, Millis, Repeats, Time};
+use libqdevice::base::{Facts, Heuristics, Level, Millis, Time};
 use libqdevice::client::RunReport;
 use libqdevice::io::clock::{self, Alarm};
-use libqdevice::io::log::tell_of;
+use libqdevice::io::log::{counted, tell_of};
 use libqdevice::report::CommandResult;
 use nix::sys::prctl::set_child_subreaper;
 use nix::unistd::Pid;
@@ -233,10 +233,8 @@ fn log_error(text: &dyn fmt::Display) {
 fn facts<'a>(reason: &'static str, command: Option<&'a str>) -> Facts<'a> {
     Facts {
         heuristics: Some("fail"),
-        reason: Some(reason),
         program: command,
-        repeats: Repeats::Counted,
-        ..Facts::default()
+        ..counted(reason)
     }
 }
 

@@ -13,7 +13,7 @@ mod relay;
 mod sink;
 mod syslog;
 
-use crate::base::{ClusterName, Facts, Level, NodeId};
+use crate::base::{ClusterName, Facts, Level, NodeId, Repeats};
 use fields::Origin;
 use relay::{FromTracing, Relay};
 use sink::Sinks;
@@ -137,6 +137,15 @@ pub fn tell(level: Level, text: &impl Display) {
 pub fn tell_of(level: Level, facts: &Facts<'_>, text: &impl Display) {
     if let Some(relay) = LOG.get() {
         relay.log(level, facts, text);
+    }
+}
+
+/// Returns the fields of a log line about a failure whose repeats are only counted.
+pub fn counted<'a>(reason: &'static str) -> Facts<'a> {
+    Facts {
+        reason: Some(reason),
+        repeats: Repeats::Counted,
+        ..Facts::default()
     }
 }
 

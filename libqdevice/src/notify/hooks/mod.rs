@@ -12,11 +12,11 @@ mod retry;
 mod run;
 
 use super::Records;
-use crate::base::{Facts, Level, Repeats};
+use crate::base::Level;
 use crate::events::{Delivery, Errand, EventKind, Outbox, Record, Source, Troubles};
 use crate::io::clock;
 use crate::io::ipc_server::{Question, Then};
-use crate::io::log::{tell, tell_of};
+use crate::io::log::{counted, tell, tell_of};
 use crate::ipc::Reply;
 use crate::report::HooksReport;
 pub use find::{Found, Refusal, lasting_directory};
@@ -231,11 +231,7 @@ impl Hooks {
         if missed > 0 {
             tell_of(
                 Level::Warning,
-                &Facts {
-                    reason: Some("missed"),
-                    repeats: Repeats::Counted,
-                    ..Facts::default()
-                },
+                &counted("missed"),
                 &format_args!("Hooks are too slow: skipped {missed} events"),
             );
         }

@@ -3,10 +3,10 @@
 use super::backlog::Backlog;
 use super::run::{Input, Mode, Outcome, Runner};
 use super::{find, results};
-use crate::base::{Facts, Level, Repeats};
+use crate::base::{Facts, Level};
 use crate::events::Record;
 use crate::io::clock;
-use crate::io::log::tell_of;
+use crate::io::log::{counted, tell_of};
 use crate::notify::Feed;
 use crate::report::HooksReport;
 use std::path::{Path, PathBuf};
@@ -130,9 +130,7 @@ impl Worker {
         let hook = self.hook.display().to_string();
         let facts = Facts {
             program: Some(&hook),
-            reason: Some("missed"),
-            repeats: Repeats::Counted,
-            ..Facts::default()
+            ..counted("missed")
         };
         tell_of(Level::Warning, &facts, &format_args!("Hook {hook} {what}"));
     }

@@ -1,7 +1,7 @@
-use crate::base::{Facts, Level, Repeats};
+use crate::base::{Facts, Level};
 use crate::events::{Mail, Record, Source};
 use crate::io::clock;
-use crate::io::log::tell_of;
+use crate::io::log::{counted, tell_of};
 use crate::io::watched::WatchedChild;
 use crate::report::HookRun;
 use rustix::process::Signal;
@@ -274,9 +274,7 @@ fn log_result(
     }
     let facts = Facts {
         program: Some(hook),
-        reason: Some(reason),
-        repeats: Repeats::Counted,
-        ..Facts::default()
+        ..counted(reason)
     };
     tell_of(Level::Warning, &facts, &text);
     Some(text)

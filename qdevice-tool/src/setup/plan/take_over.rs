@@ -19,10 +19,7 @@ pub(in crate::setup) fn earlier_lists(node: Node<'_>) -> Vec<Vec<Address>> {
         return Vec::new();
     };
     let daemon = &node.site.daemon;
-    let at_port = |hosts: &[String]| {
-        let hosts = hosts.iter();
-        hosts.map(|host| Address::new(host, present.port)).collect()
-    };
+    let at_port = |hosts: &[String]| Address::each(hosts, present.port);
     if let Some(agreement) = daemon.report().and_then(|it| it.agreement.as_ref()) {
         return vec![at_port(&agreement.servers)];
     }
