@@ -115,7 +115,7 @@ fn on_node(env: &mut Env<'_>, operation: NodeOperation) -> Result<u8, Failure> {
         NodeOperation::Check(format) => return check(env, Side::Node, format),
         NodeOperation::Renew(cluster, kind) => node::renewal::run(env, cluster, kind),
         NodeOperation::Join(options) => node::join::run(env, &options),
-        NodeOperation::Configure { hosts } => node::configure::run(env, &hosts),
+        NodeOperation::Configure(hosts) => node::configure::run(env, &hosts),
     }?;
     Ok(0)
 }

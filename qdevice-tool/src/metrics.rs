@@ -6,19 +6,15 @@ use libqdevice::report::{
 };
 use tool_common::metrics::{NOT_AFTER, Page, Seconds, UP, VERSION};
 
-/// Reports of a node.
-#[derive(Debug)]
-pub(crate) struct Reports {
-    pub(crate) status: DeviceReport,
-    pub(crate) run: HeuristicsRun,
-    /// The verdict. `None` if it is unknown.
-    pub(crate) survives: Option<bool>,
-}
-
 /// Formats the metrics of a node.
-pub(crate) fn page(node: &Reports) -> String {
+///
+/// `survives_failure` is the verdict, or `None` if it is unknown.
+pub(crate) fn page(
+    status: &DeviceReport,
+    run: &HeuristicsRun,
+    survives_failure: Option<bool>,
+) -> String {
     let mut page = Page::default();
-    let status = &node.status;
     page.gauge("corosync_qdevice_up", UP).add(&[], 1);
     page.gauge("corosync_qdevice_build_info", VERSION)
         .add(&[("version", &status.heading.version)], 1);
@@ -51,13 +47,13 @@ pub(crate) fn page(node: &Reports) -> String {
         "corosync_qdevice_survives_failure",
         "Whether the cluster keeps its quorum after any single failure and after a reboot of this node; absent if that is unknown.",
     );
-    if let Some(known) = node.survives {
+    if let Some(known) = survives_failure {
         survives.add(&[], u8::from(known));
     }
     link(&mut page, status);
     servers(&mut page, status);
     vote(&mut page, status);
-    heuristics(&mut page, node);
+    heuristics(&mut page, status, run);
     let mut ends = page.gauge("corosync_qdevice_certificate_not_after_seconds", NOT_AFTER);
     for certificate in &status.certificates {
         let end = Seconds::from(certificate.not_after_ms);
@@ -159,8 +155,8 @@ fn vote(page: &mut Page, status: &DeviceReport) {
     .add(&[], status.expected_votes);
 }
 
-fn heuristics(page: &mut Page, node: &Reports) {
-    let results = &node.status.heuristics;
+fn heuristics(page: &mut Page, status: &DeviceReport, run: &HeuristicsRun) {
+    let results = &status.heuristics;
     let mut pass = page.gauge(
         "corosync_qdevice_heuristics_pass",
         "Whether the heuristics passed; absent if there is no result.",
@@ -182,14 +178,14 @@ fn heuristics(page: &mut Page, node: &Reports) {
         "corosync_qdevice_heuristics_exec_seconds",
         "Duration of a heuristics command in the last run.",
     );
-    for command in &node.run.commands {
+    for command in &run.commands {
         took.add(&[("name", &command.name)], Seconds(command.took_ms));
     }
     let mut passed = page.gauge(
         "corosync_qdevice_heuristics_exec_pass",
         "Whether a heuristics command passed in the last run.",
     );
-    for command in &node.run.commands {
+    for command in &run.commands {
         passed.add(&[("name", &command.name)], u8::from(command.pass));
     }
 }

@@ -74,11 +74,7 @@ pub(crate) fn metrics(context: &Context, votequorum: Votequorum, options: Metric
             } else {
                 None
             };
-            Ok(metrics::page(&metrics::Reports {
-                status,
-                run,
-                survives,
-            }))
+            Ok(metrics::page(&status, &run, survives))
         },
     };
     metrics.run(options)

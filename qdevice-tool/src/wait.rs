@@ -77,7 +77,6 @@ struct Report<'a> {
 )]
 fn wait(limit: Duration, mut check: impl FnMut() -> Vec<String>) -> Vec<String> {
     let started = clock::now();
-    let mut progress = Progress::new();
     let time_left = || limit.saturating_sub(Duration::from_millis(clock::now().since(started)));
     loop {
         // A slow source gets all the time that is left. One that hangs must not keep a script much beyond its limit.
@@ -85,10 +84,10 @@ fn wait(limit: Duration, mut check: impl FnMut() -> Vec<String>) -> Vec<String> 
         let missing = deadline::within(time.max(deadline::DOCTOR), &mut check);
         let left = time_left();
         if missing.is_empty() || left.is_zero() {
-            progress.clear();
+            replace_line("");
             return missing;
         }
-        progress.show(&missing, left);
+        show_progress(&missing, left);
         thread::sleep(left.min(PAUSE));
     }
 }
@@ -113,32 +112,21 @@ fn missing_votes(socket: &Path, votequorum: Votequorum) -> Vec<String> {
     }
 }
 
-/// Line on the terminal that shows what is missing. Without a terminal, nothing is shown.
-struct Progress {
-    is_terminal: bool,
+/// Shows on the terminal what is missing.
+fn show_progress(missing: &[String], left: Duration) {
+    if let [first, rest @ ..] = missing {
+        let more = match rest.len() {
+            0 => String::new(),
+            count => format!(", and {count} more"),
+        };
+        replace_line(&format!("{first}{more} ({} s left)", left.as_secs()));
+    }
 }
 
-impl Progress {
-    fn new() -> Self {
-        let is_terminal = io::stderr().is_terminal();
-        Self { is_terminal }
-    }
-
-    fn show(&mut self, missing: &[String], left: Duration) {
-        if let ([first, rest @ ..], true) = (missing, self.is_terminal) {
-            let more = match rest.len() {
-                0 => String::new(),
-                count => format!(", and {count} more"),
-            };
-            let text = format!("{first}{more} ({} s left)", left.as_secs());
-            let _ = write!(io::stderr(), "{CLEAR}{text}");
-        }
-    }
-
-    fn clear(&mut self) {
-        if self.is_terminal {
-            let _ = write!(io::stderr(), "{CLEAR}");
-        }
+/// Replaces the current line on the terminal. Without a terminal, nothing is shown.
+fn replace_line(text: &str) {
+    if io::stderr().is_terminal() {
+        let _ = write!(io::stderr(), "{CLEAR}{text}");
     }
 }
 

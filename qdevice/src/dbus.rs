@@ -6,6 +6,7 @@
 use crate::earlier_arbiters::check_lost;
 use crate::event_publisher::HubRequest;
 use libqdevice::base::{Quorate, Vote, VoteReason};
+use libqdevice::client::ClientConfig;
 use libqdevice::events::{NO_VOTE, Record};
 use libqdevice::notify::Subscriber;
 use libqdevice::notify::bus::{
@@ -26,22 +27,10 @@ const HEURISTICS: &str = "org.corosync.Qdevice1.Heuristics";
 const MANAGER: &str = "org.corosync.Qdevice1.Manager";
 const NET: &str = "org.corosync.Qdevice1.Net";
 
-/// Properties that never change while the daemon runs.
-#[derive(Debug, Clone)]
-pub(crate) struct StaticInfo {
-    pub(crate) version: &'static str,
-    pub(crate) cluster: String,
-    pub(crate) node: u32,
-    pub(crate) node_name: String,
-    pub(crate) host: String,
-    pub(crate) port: u16,
-    pub(crate) algorithm: &'static str,
-}
-
 /// Starts the D-Bus service, or logs why that fails.
-pub(crate) fn start(info: StaticInfo, requests: mpsc::Sender<HubRequest>, events: Subscriber) {
+pub(crate) fn start(config: ClientConfig, requests: mpsc::Sender<HubRequest>, events: Subscriber) {
     let service = Qdevice {
-        info,
+        config,
         instance: instance_id(),
         requests,
     };
@@ -49,7 +38,8 @@ pub(crate) fn start(info: StaticInfo, requests: mpsc::Sender<HubRequest>, events
 }
 
 struct Qdevice {
-    info: StaticInfo,
+    /// Configuration at the start of the daemon, from which the constant properties are taken.
+    config: ClientConfig,
     instance: String,
     requests: mpsc::Sender<HubRequest>,
 }
@@ -116,7 +106,8 @@ impl Qdevice {
         let refused = |why: NoForce| Error::Failed(why.to_string());
         let checked = ask(&self.requests, HubRequest::CheckForceQuorum).await?;
         let overruled = checked.map_err(refused)?;
-        check_lost(&overruled, self.info.port, &self.info.cluster)
+        let cluster = self.config.cluster_name.to_string();
+        check_lost(&overruled, self.config.port, &cluster)
             .await
             .map_err(Error::Failed)?;
         let answer = ask(&self.requests, HubRequest::ForceQuorum).await?;
@@ -124,7 +115,9 @@ impl Qdevice {
     }
 
     fn interfaces(&self, report: &DeviceReport, level: HealthLevel) -> Vec<Interface> {
-        let info = &self.info;
+        let config = &self.config;
+        let name = config.names.get(config.node);
+        let name = name.map_or_else(String::new, ToString::to_string);
         let last = report.history.last();
         let vote = last.map_or(NO_VOTE, |change| Vote::word(change.new));
         let reason = last.map_or(VoteReason::NoServer, |change| change.reason);
@@ -148,11 +141,11 @@ impl Qdevice {
             Interface {
                 name: MANAGER,
                 constants: vec![
-                    ("Version", info.version.into()),
+                    ("Version", env!("CARGO_PKG_VERSION").into()),
                     ("InstanceId", self.instance.clone().into()),
-                    ("Cluster", info.cluster.clone().into()),
-                    ("NodeId", info.node.into()),
-                    ("NodeName", info.node_name.clone().into()),
+                    ("Cluster", config.cluster_name.to_string().into()),
+                    ("NodeId", config.node.0.into()),
+                    ("NodeName", name.into()),
                 ],
                 variables: Vec::new(),
                 unsignalled: Vec::new(),
@@ -160,9 +153,9 @@ impl Qdevice {
             Interface {
                 name: NET,
                 constants: vec![
-                    ("Host", info.host.clone().into()),
-                    ("Port", info.port.into()),
-                    ("Algorithm", info.algorithm.into()),
+                    ("Host", config.host.clone().into()),
+                    ("Port", config.port.into()),
+                    ("Algorithm", config.strategy.algorithm().word().into()),
                 ],
                 variables: vec![
                     ("Connected", is_connected.into()),

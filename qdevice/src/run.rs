@@ -4,7 +4,7 @@ use crate::cli::{self, CliError, Invocation, NAME, Options, USAGE};
 use crate::corosync::{Corosync, Library};
 use crate::hub::Ended;
 use crate::left_vote;
-use crate::start::{Start, leave, prepare};
+use crate::start::{leave, prepare};
 use libqdevice::io::detach::{Readiness, is_daemon, start_daemon};
 use libqdevice::io::log::{Log, Place, tell};
 use libqdevice::io::{help_hint, options, show_help, show_version, systemd};
@@ -34,30 +34,15 @@ pub fn main(args: impl IntoIterator<Item = OsString>) -> ExitCode {
             print_error(&text);
         }
     }
-    match place(&options) {
-        Ok(RunsIn::ThisProcess(readiness)) => serve(&options, readiness),
-        Ok(RunsIn::Background) => ExitCode::SUCCESS,
+    if options.place == Place::Foreground {
+        return serve(&options, None);
+    }
+    match Readiness::of_daemon() {
+        Ok(Some(readiness)) => serve(&options, Some(readiness)),
+        // This is the parent process, which exits as soon as the daemon is ready.
+        Ok(None) => start_daemon().map_or_else(|error| print_error(&error), |()| ExitCode::SUCCESS),
         Err(error) => print_error(&error),
     }
-}
-
-/// Process in which the daemon runs.
-enum RunsIn {
-    /// This process. It may have to notify its parent when it is ready.
-    ThisProcess(Option<Readiness>),
-    /// A child process, which is ready.
-    Background,
-}
-
-fn place(options: &Options) -> anyhow::Result<RunsIn> {
-    if options.place == Place::Foreground {
-        return Ok(RunsIn::ThisProcess(None));
-    }
-    if let Some(readiness) = Readiness::of_daemon()? {
-        return Ok(RunsIn::ThisProcess(Some(readiness)));
-    }
-    start_daemon()?;
-    Ok(RunsIn::Background)
 }
 
 /// Connects to the local corosync and runs the daemon.
@@ -97,16 +82,9 @@ pub async fn daemon(
             );
         }
     };
-    let ended = match prepare(&mut corosync, options, &log).await {
-        Ok(prepared) => {
-            let lock = prepared.lock;
-            let start = Start {
-                options,
-                log: &log,
-                debug: prepared.debug,
-                readiness: &mut readiness,
-            };
-            let ended = start.run(&mut corosync, prepared.snapshot).await;
+    let ended = match prepare(&mut corosync, options, &log, &mut readiness).await {
+        Ok((lock, start)) => {
+            let ended = start.run(&mut corosync).await;
             systemd::stopping();
             corosync.finish_registration().await;
             match &ended {

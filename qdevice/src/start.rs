@@ -69,47 +69,42 @@ fn crit(text: impl Display) -> StartError {
     }
 }
 
-/// Resources that the daemon needs before it registers with votequorum.
-pub(crate) struct Prepared<'a> {
-    pub(crate) lock: LockFile,
-    pub(crate) snapshot: CmapSnapshot,
-    pub(crate) debug: DebugSwitch<'a>,
-}
-
+/// Acquires what the daemon needs before it registers with votequorum.
 pub(crate) async fn prepare<'a>(
     corosync: &mut impl Corosync,
-    options: &Options,
+    options: &'a Options,
     log: &'a Log,
-) -> Result<Prepared<'a>, StartError> {
+    readiness: &'a mut Option<Readiness>,
+) -> Result<(LockFile, Start<'a>), StartError> {
     let snapshot = read_cmap(corosync).await?;
     let mut debug = DebugSwitch::new(log, options.debug);
     debug.apply(&snapshot);
     let lock = LockFile::acquire(Path::new(&options.settings.lock_file)).map_err(error)?;
-    Ok(Prepared {
-        lock,
-        snapshot,
+    let start = Start {
+        options,
+        log,
         debug,
-    })
+        readiness,
+        snapshot,
+    };
+    Ok((lock, start))
 }
 
 /// Everything needed to start, except the connection to corosync.
 pub(crate) struct Start<'a> {
-    pub(crate) options: &'a Options,
-    pub(crate) log: &'a Log,
-    pub(crate) debug: DebugSwitch<'a>,
-    pub(crate) readiness: &'a mut Option<Readiness>,
+    options: &'a Options,
+    log: &'a Log,
+    debug: DebugSwitch<'a>,
+    readiness: &'a mut Option<Readiness>,
+    snapshot: CmapSnapshot,
 }
 
 impl Start<'_> {
     /// Registers the quorum device and runs until the daemon ends.
-    pub(crate) async fn run(
-        self,
-        corosync: &mut impl Corosync,
-        snapshot: CmapSnapshot,
-    ) -> Result<Ended, StartError> {
+    pub(crate) async fn run(self, corosync: &mut impl Corosync) -> Result<Ended, StartError> {
         let settings = &self.options.settings;
         let failed = |cause: io::Error| error(format_args!("Can't start {}", Numbered(&cause)));
-        let snapshot = wait_for_device(corosync, snapshot, self.readiness).await?;
+        let snapshot = wait_for_device(corosync, self.snapshot, self.readiness).await?;
         // From here on, a signal does not end the process at once, because exiting during a registration can crash corosync.
         let signals = Signals::install().map_err(failed)?;
         let registration = corosync
@@ -346,20 +341,10 @@ fn show_on_bus(
     event_publisher: &EventPublisher,
     requests: mpsc::Sender<HubRequest>,
 ) {
-    if !settings.dbus {
-        return;
+    if settings.dbus {
+        let events = event_publisher.feed().subscriber();
+        crate::dbus::start(config.clone(), requests, events);
     }
-    let name = config.names.get(config.node);
-    let info = crate::dbus::StaticInfo {
-        version: env!("CARGO_PKG_VERSION"),
-        cluster: config.cluster_name.to_string(),
-        node: config.node.0,
-        node_name: name.map_or_else(String::new, ToString::to_string),
-        host: config.host.clone(),
-        port: config.port,
-        algorithm: config.strategy.algorithm().word(),
-    };
-    crate::dbus::start(info, requests, event_publisher.feed().subscriber());
 }
 
 #[cfg(not(feature = "dbus"))]

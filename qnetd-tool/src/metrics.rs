@@ -6,20 +6,13 @@ use libqdevice::report::{ClusterList, ClusterReport, NodeReport, ServerReport};
 use tool_common::address::is_own_address;
 use tool_common::metrics::{NOT_AFTER, Page, Seconds, UP, VERSION};
 
-/// Reports of the server.
-#[derive(Debug)]
-pub(crate) struct Reports {
-    pub(crate) status: ServerReport,
-    pub(crate) list: ClusterList,
-}
-
 /// Formats the metrics of the server.
-pub(crate) fn page(reports: &Reports) -> String {
+pub(crate) fn page(status: &ServerReport, list: &ClusterList) -> String {
     let mut page = Page::default();
-    server(&mut page, &reports.status);
-    clusters(&mut page, &reports.list.clusters);
-    alarms(&mut page, &reports.status);
-    nodes(&mut page, &reports.list);
+    server(&mut page, status);
+    clusters(&mut page, &list.clusters);
+    alarms(&mut page, status);
+    nodes(&mut page, list);
     page.finish()
 }
 
@@ -241,7 +234,7 @@ mod tests {
             })
             .into();
         let status = fixture::server();
-        let page = page(&Reports { status, list });
+        let page = page(&status, &list);
         let samples = test_support::openmetrics::read(&page).unwrap();
         let holders =
             "corosync_qnetd_cluster_vote_holders{cluster=\"B\u{fffd}ro\",cluster_hex=\"42fc726f\"}";

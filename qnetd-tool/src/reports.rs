@@ -107,10 +107,9 @@ pub(crate) fn metrics(context: &Context, options: MetricsOptions) -> Exit {
         context,
         up: "corosync_qnetd_up",
         read: |daemon: Source<'_>| {
-            Ok(metrics::page(&metrics::Reports {
-                status: daemon.ask(&QnetdJson::Status)?,
-                list: daemon.ask(&QnetdJson::List(None))?,
-            }))
+            let status = daemon.ask(&QnetdJson::Status)?;
+            let list = daemon.ask(&QnetdJson::List(None))?;
+            Ok(metrics::page(&status, &list))
         },
     };
     metrics.run(options)

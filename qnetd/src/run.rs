@@ -241,16 +241,9 @@ fn publish_events(
 
 #[cfg(feature = "dbus")]
 fn show_on_bus(cli: &Cli, event_publisher: &EventPublisher, requests: mpsc::Sender<HubRequest>) {
-    if !cli.settings.dbus {
-        return;
+    if cli.settings.dbus {
+        dbus::start(cli.clone(), requests, event_publisher.feed().subscriber());
     }
-    let info = dbus::StaticInfo {
-        version: env!("CARGO_PKG_VERSION"),
-        listen: cli.address(),
-        tls: cli.tls,
-        client_certificate_required: cli.client_cert_required,
-    };
-    dbus::start(info, requests, event_publisher.feed().subscriber());
 }
 
 #[cfg(not(feature = "dbus"))]

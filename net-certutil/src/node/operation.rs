@@ -21,9 +21,8 @@ pub(crate) enum NodeOperation {
     /// A cluster name must be that of the present certificate.
     Renew(Option<OsString>, KeyKind),
     Join(JoinOptions),
-    Configure {
-        hosts: Vec<OsString>,
-    },
+    /// The arbiters, each as `HOST[:PORT]`.
+    Configure(Vec<OsString>),
 }
 
 impl NodeOperation {
@@ -59,9 +58,7 @@ impl NodeOperation {
                 certificate: Existing::replace_if(options.has("--renew")),
                 configures: options.has("--configure"),
             }),
-            "--configure" => Self::Configure {
-                hosts: options.hosts,
-            },
+            "--configure" => Self::Configure(options.hosts),
             _ => return Err(Failure::usage(format!("{name} is not an operation"))),
         })
     }

@@ -271,7 +271,7 @@ mod tests {
                 panic!("{args:?}");
             };
             let (NodeOperation::QuickStart(QuickStartOptions { hosts, .. })
-            | NodeOperation::Configure { hosts }) = operation
+            | NodeOperation::Configure(hosts)) = operation
             else {
                 panic!("{operation:?}");
             };

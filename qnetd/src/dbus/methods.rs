@@ -26,7 +26,7 @@ impl Qnetd {
             (MANAGER, "ReloadCertificates") => {
                 let () = call.arguments()?;
                 authorize(call, "org.corosync.qnetd1.reload-certificates").await?;
-                if self.info.tls == TlsSupport::Unsupported {
+                if self.cli.tls == TlsSupport::Unsupported {
                     return Err(Error::NotSupported("TLS is disabled (-s off)".to_owned()));
                 }
                 reload_certificates()?;

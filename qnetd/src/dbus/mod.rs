@@ -6,9 +6,10 @@
 mod methods;
 mod objects;
 
+use crate::cli::Cli;
 use crate::event_publisher::HubRequest;
 use crate::failures::Failures;
-use libqdevice::base::{ClusterName, TlsSupport};
+use libqdevice::base::ClusterName;
 use libqdevice::events::{ClusterHealth, EventKind, Record};
 use libqdevice::io::clock::wall_moment;
 use libqdevice::notify::Subscriber;
@@ -30,21 +31,10 @@ const MANAGER: &str = "org.corosync.Qnetd1.Manager";
 /// Path of the manager object. The paths of all other objects start with it.
 const ROOT: &str = "/org/corosync/Qnetd1";
 
-/// Properties that never change while the daemon runs.
-#[derive(Debug, Clone)]
-pub(crate) struct StaticInfo {
-    pub(crate) version: &'static str,
-    /// Listening address: `host:port`, with `*` for any host.
-    pub(crate) listen: String,
-    pub(crate) tls: TlsSupport,
-    /// Whether TLS clients must present the certificate of their cluster.
-    pub(crate) client_certificate_required: bool,
-}
-
 /// Starts the D-Bus service, or logs why that fails.
-pub(crate) fn start(info: StaticInfo, requests: mpsc::Sender<HubRequest>, events: Subscriber) {
+pub(crate) fn start(cli: Cli, requests: mpsc::Sender<HubRequest>, events: Subscriber) {
     let service = Qnetd {
-        info,
+        cli,
         instance: instance_id(),
         requests,
     };
@@ -55,7 +45,7 @@ pub(crate) fn start(info: StaticInfo, requests: mpsc::Sender<HubRequest>, events
 type Clusters = BTreeMap<ClusterName, (ClusterReport, HealthLevel)>;
 
 struct Qnetd {
-    info: StaticInfo,
+    cli: Cli,
     instance: String,
     requests: mpsc::Sender<HubRequest>,
 }
@@ -190,17 +180,16 @@ impl Qnetd {
         let ((clusters, nodes), certificates, lost) = self.read(read).await?;
         let lost: Vec<String> = lost.iter().map(ToString::to_string).collect();
         let count = |number| u32::try_from(number).unwrap_or(u32::MAX);
-        let info = &self.info;
         let interface = Interface {
             name: MANAGER,
             constants: vec![
-                ("Version", info.version.into()),
+                ("Version", env!("CARGO_PKG_VERSION").into()),
                 ("InstanceId", self.instance.clone().into()),
-                ("Listen", info.listen.clone().into()),
-                ("Tls", tls_word(info.tls).into()),
+                ("Listen", self.cli.address().into()),
+                ("Tls", tls_word(self.cli.tls).into()),
                 (
                     "ClientCertificateRequired",
-                    info.client_certificate_required.into(),
+                    self.cli.client_cert_required.into(),
                 ),
             ],
             variables: vec![
