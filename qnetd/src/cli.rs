@@ -145,7 +145,7 @@ pub(crate) fn read(
             'd' => debug = debug.saturating_add(1),
             _ => cli
                 .take(letter, value, deprecated)
-                .map_err(|error| CliError::Value(error.to_string()))?,
+                .map_err(CliError::Value)?,
         }
     }
     cli.debug = Debug::of_count(debug);
@@ -204,22 +204,24 @@ impl Cli {
         format!("{}:{port}", host.as_deref().unwrap_or("*"))
     }
 
+    /// Applies one option. The texts of the errors are those of the C program.
     fn take(
         &mut self,
         letter: char,
         value: OsString,
         deprecated: &mut Vec<Deprecated>,
-    ) -> Result<(), ValueError> {
-        let text = value
-            .into_string()
-            .map_err(|value| ValueError::NotUtf8 { letter, value })?;
+    ) -> Result<(), String> {
+        let text = value.into_string().map_err(|value| {
+            let value = value.to_string_lossy();
+            format!("value {value} of option -{letter} is not UTF-8")
+        })?;
         match letter {
             '4' => self.listen.family = Family::V4,
             '6' => self.listen.family = Family::V6,
             'f' => self.place = Place::Foreground,
             'c' => {
-                self.client_cert_required =
-                    bool_word(&text).ok_or(ValueError::ClientCertificate)?;
+                let rule = "client_cert_required should be on/yes/1, off/no/0";
+                self.client_cert_required = bool_word(&text).ok_or(rule)?;
             }
             'l' => self.listen.host = Some(text),
             'm' => self.max_clients = max_clients(&text)?,
@@ -227,7 +229,7 @@ impl Cli {
             's' => self.tls = tls(&text)?,
             _ => {
                 for (name, value) in split(&text) {
-                    deprecated.extend(self.set(name, value)?);
+                    deprecated.extend(self.set(name, value).map_err(|error| error.to_string())?);
                 }
             }
         }
@@ -244,46 +246,29 @@ impl Cli {
     }
 }
 
-/// Why the value of an option is rejected. The texts are those of the C program.
-#[derive(Debug, thiserror::Error)]
-enum ValueError {
-    #[error("value {} of option -{letter} is not UTF-8", .value.to_string_lossy())]
-    NotUtf8 { letter: char, value: OsString },
-    #[error("client_cert_required should be on/yes/1, off/no/0")]
-    ClientCertificate,
-    #[error("max clients value {0} is invalid")]
-    MaxClients(String),
-    #[error("host port must be in range 1-65535")]
-    Port,
-    #[error("tls must be one of on, off, req")]
-    Tls,
-    #[error(transparent)]
-    Setting(#[from] SettingsError),
-}
-
-fn max_clients(text: &str) -> Result<Option<u64>, ValueError> {
+fn max_clients(text: &str) -> Result<Option<u64>, String> {
     match number(text, 10).map(u64::try_from) {
         Some(Ok(0)) => Ok(None),
         Some(Ok(max)) => Ok(Some(max)),
-        Some(Err(_)) | None => Err(ValueError::MaxClients(text.to_owned())),
+        Some(Err(_)) | None => Err(format!("max clients value {text} is invalid")),
     }
 }
 
-fn port(text: &str) -> Result<u16, ValueError> {
+fn port(text: &str) -> Result<u16, String> {
     match number(text, 10).map(u16::try_from) {
         Some(Ok(port @ 1..)) => Ok(port),
-        Some(Ok(0) | Err(_)) | None => Err(ValueError::Port),
+        Some(Ok(0) | Err(_)) | None => Err("host port must be in range 1-65535".to_owned()),
     }
 }
 
 /// Parses the value of `-s`. Accepts `required` too, because the manual page of the C program names
 /// it.
-fn tls(text: &str) -> Result<TlsSupport, ValueError> {
+fn tls(text: &str) -> Result<TlsSupport, String> {
     match text.to_ascii_lowercase().as_str() {
         "on" => Ok(TlsSupport::Supported),
         "off" => Ok(TlsSupport::Unsupported),
         "req" | "required" => Ok(TlsSupport::Required),
-        _ => Err(ValueError::Tls),
+        _ => Err("tls must be one of on, off, req".to_owned()),
     }
 }
 

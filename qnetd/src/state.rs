@@ -29,20 +29,6 @@ pub(crate) struct StateFile {
     database: Option<PathBuf>,
 }
 
-/// Why the state file or the file with the id cannot be used.
-#[derive(Debug, thiserror::Error)]
-enum StateError {
-    /// The file is unusable. The value is a complete message, including the file name and what was done with the file.
-    #[error("{0}")]
-    Unusable(String),
-    #[error("Can't delete {}: {}", .0.display(), Numbered(.1))]
-    NotDeleted(PathBuf, io::Error),
-    #[error("{}", Numbered(.0))]
-    Unreadable(io::Error),
-    #[error("{0}")]
-    Content(StoredFault),
-}
-
 impl StateFile {
     /// Returns the state file configured in `settings`, or `None` if the file is disabled.
     ///
@@ -96,17 +82,16 @@ impl StateFile {
         !memory.is_of_other_server(identity) && self.database.as_deref().is_none_or(is_in_place)
     }
 
-    fn read_and_delete(&self) -> Result<Option<Memory>, StateError> {
+    fn read_and_delete(&self) -> Result<Option<Memory>, String> {
         let path = &self.path;
         // Check that the last server wrote the file. It may have been the C server, which leaves the same traces of a clean stop.
         let is_writer = |(start, _): &_| changed(path).is_some_and(|written| written >= *start);
         let last_run = self.last_run.filter(is_writer);
-        let Some(memory) =
-            stored_file::read(path, Memory::from_text).map_err(StateError::Unusable)?
-        else {
+        let Some(memory) = stored_file::read(path, Memory::from_text)? else {
             return Ok(None);
         };
-        fs::remove_file(path).map_err(|error| StateError::NotDeleted(path.clone(), error))?;
+        fs::remove_file(path)
+            .map_err(|error| format!("Can't delete {}: {}", path.display(), Numbered(&error)))?;
         let Some(boot_id) = boot_id() else {
             return Ok(None);
         };
@@ -278,12 +263,12 @@ fn server_id(settings: &QnetdSettings, identity: Option<u64>) -> Option<u64> {
 }
 
 /// Returns the id in a file. `None` if the file is missing or empty.
-fn read_id(path: &Path) -> Result<Option<u64>, StateError> {
+fn read_id(path: &Path) -> Result<Option<u64>, String> {
     let text = match fs::read(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-        text => text.map_err(StateError::Unreadable)?,
+        text => text.map_err(|error| Numbered(&error).to_string())?,
     };
-    check_version(text_version(&text), &[1]).map_err(StateError::Content)?;
+    check_version(text_version(&text), &[1]).map_err(|fault| fault.to_string())?;
     let decoded = String::from_utf8_lossy(&text);
     let text = decoded.trim();
     if text.is_empty() {
@@ -291,7 +276,7 @@ fn read_id(path: &Path) -> Result<Option<u64>, StateError> {
     }
     match text.parse::<u64>() {
         Ok(id) => Ok(Some(id)),
-        Err(error) => Err(StateError::Content(StoredFault::Damaged(error.to_string()))),
+        Err(error) => Err(StoredFault::Damaged(error.to_string()).to_string()),
     }
 }
 
@@ -440,7 +425,7 @@ mod tests {
             (r#"{"version": 3, "clus"#, "it is damaged"),
         ] {
             dir.write("state.json", text);
-            let fault = dir.state_file().read_and_delete().unwrap_err().to_string();
+            let fault = dir.state_file().read_and_delete().unwrap_err();
             let path = dir.0.path().join("state.json");
             let start = format!("Can't use {}: {reason}", path.display());
             assert!(fault.starts_with(&start), "{fault}");
@@ -488,9 +473,7 @@ mod tests {
             assert_eq!(dir.read("state.id"), text);
         }
         dir.write("state.id", "version 2\n7\n");
-        let fault = read_id(&dir.0.path().join("state.id"))
-            .unwrap_err()
-            .to_string();
+        let fault = read_id(&dir.0.path().join("state.id")).unwrap_err();
         assert_eq!(
             fault,
             "it has version 2, but this program supports version 1"

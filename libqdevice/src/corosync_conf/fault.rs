@@ -1,5 +1,3 @@
-use std::fmt::{self, Display};
-
 /// Fault of a `corosync.conf`. `Display` names the line.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("line {line}: {reason}")]
@@ -33,7 +31,7 @@ pub enum Reason {
          the last character of the name on every node"
     )]
     ChangingName(String),
-    #[error("{key} must be {range}, not \"{value}\"{}", Hint(.value))]
+    #[error("{key} must be {range}, not \"{value}\"{}", hint(.value))]
     NotANumber {
         key: String,
         value: String,
@@ -41,16 +39,11 @@ pub enum Reason {
     },
 }
 
-/// Explanation of a value that contains a comment. Empty for other values.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct Hint<'a>(pub(crate) &'a str);
-
-impl Display for Hint<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if self.0.contains('#') {
-            f.write_str(". Comments must be on a line of their own")
-        } else {
-            Ok(())
-        }
+/// Returns the explanation of a value that contains a comment. It is empty for other values.
+fn hint(value: &str) -> &'static str {
+    if value.contains('#') {
+        ". Comments must be on a line of their own"
+    } else {
+        ""
     }
 }

@@ -111,31 +111,13 @@ impl fmt::Display for Doubt {
     }
 }
 
-/// A limit of the verdict that does not change it. `Display` is a sentence.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Remark {
-    UnreadSbdFile,
-    NoLeases,
-    NoFencing,
-}
-
-impl fmt::Display for Remark {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::UnreadSbdFile => {
-                "This assumes that sbd has been restarted since you last changed its timeout."
-            }
-            Self::NoLeases => {
-                "After a split, both halves can be quorate for a few seconds, because the arbiter is the C version or uses \
-                 vote_handover=c."
-            }
-            Self::NoFencing => {
-                "Pacemaker has no fencing, so a node that hangs or stops slowly \
-                 can still run a service without quorum."
-            }
-        })
-    }
-}
+// Limits of the verdict that do not change it.
+pub(super) const UNREAD_SBD_FILE: &str =
+    "This assumes that sbd has been restarted since you last changed its timeout.";
+pub(super) const NO_LEASES: &str = "After a split, both halves can be quorate for a few seconds, because the arbiter is the C version or uses \
+     vote_handover=c.";
+pub(super) const NO_FENCING: &str = "Pacemaker has no fencing, so a node that hangs or stops slowly \
+     can still run a service without quorum.";
 
 /// Lists failures as the object of a sentence, such as `the failure of n1 or arbiter a, or a split`.
 pub(super) fn describe(names: &NodeNames, failures: &[SingleFailure]) -> String {

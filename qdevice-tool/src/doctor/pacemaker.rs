@@ -1,6 +1,6 @@
 //! Finds a Pacemaker that does not run, or whose settings defeat the vote.
 
-use super::harm::Remark;
+use super::harm::NO_FENCING;
 use super::rows;
 use super::situation::Situation;
 use crate::site::{Pacemaker, PacemakerSettings, QuorumPolicy};
@@ -45,7 +45,7 @@ pub(crate) fn what_defeats_vote() -> Vec<String> {
             "The vote does not prevent split brain yet. {}",
             with_fix(&finding)
         )],
-        None => Vec::from_iter((!settings.has_fencing).then(|| Remark::NoFencing.to_string())),
+        None => Vec::from_iter((!settings.has_fencing).then(|| NO_FENCING.to_owned())),
     }
 }
 

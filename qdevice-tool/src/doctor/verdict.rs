@@ -2,7 +2,7 @@
 //!
 //! Every command that says whether the cluster survives a failure, or can spare a host, shows the result of [`Verdict::of`].
 
-use super::harm::{Doubt, Harm, Remark, describe};
+use super::harm::{Doubt, Harm, NO_FENCING, NO_LEASES, UNREAD_SBD_FILE, describe};
 use super::hosts;
 use super::machines::arbiters_lost_with_nodes;
 use super::proxmox::has_device_only_in_copy;
@@ -202,18 +202,12 @@ impl Assessment {
         }
         let names = situation.names();
         sentences.extend(self.risks.iter().map(|harm| harm.sentence(&names)));
-        sentences.extend(self.remarks(situation).iter().map(Remark::to_string));
-        sentences
-    }
-
-    fn remarks(&self, situation: &Situation) -> Vec<Remark> {
-        let mut remarks = Vec::new();
         if self.survives() == Some(true) && has_unread_sbd_file(situation) {
-            remarks.push(Remark::UnreadSbdFile);
+            sentences.push(UNREAD_SBD_FILE.to_owned());
         }
-        remarks.extend(lacks_leases(situation).then_some(Remark::NoLeases));
-        remarks.extend(lacks_fencing(situation).then_some(Remark::NoFencing));
-        remarks
+        sentences.extend(lacks_leases(situation).then(|| NO_LEASES.to_owned()));
+        sentences.extend(lacks_fencing(situation).then(|| NO_FENCING.to_owned()));
+        sentences
     }
 }
 
