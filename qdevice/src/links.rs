@@ -56,13 +56,12 @@ impl Links {
             .map(|(server, link)| Box::pin(async move { (server, link.next().await) }))
             .collect();
         poll_fn(|context| {
-            let ready = events
-                .iter_mut()
-                .find_map(|event| match event.as_mut().poll(context) {
-                    Poll::Ready(event) => Some(event),
-                    Poll::Pending => None,
-                });
-            ready.map_or(Poll::Pending, Poll::Ready)
+            for event in &mut events {
+                if let ready @ Poll::Ready(_) = event.as_mut().poll(context) {
+                    return ready;
+                }
+            }
+            Poll::Pending
         })
         .await
     }

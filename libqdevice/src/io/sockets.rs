@@ -178,25 +178,18 @@ pub fn socket_group(
     value: &str,
 ) -> Result<Option<u32>, SettingsError> {
     let Some(group) = group else { return Ok(None) };
-    let invalid = || SettingsError::Invalid {
+    let id = group_id(group).ok_or_else(|| SettingsError::Invalid {
         name: name.to_owned(),
         value: value.to_owned(),
-    };
-    match group_id(group) {
-        Ok(Some(id)) => Ok(Some(id)),
-        // If the list of groups cannot be read, the group counts as unknown.
-        Ok(None) | Err(_) => Err(invalid()),
-    }
+    })?;
+    Ok(Some(id))
 }
 
-/// Returns the id of a group. `None` if it does not exist.
-fn group_id(group: &Group) -> io::Result<Option<u32>> {
+/// Returns the id of a group. `None` if it does not exist, or if the list of groups cannot be read.
+fn group_id(group: &Group) -> Option<u32> {
     match group {
-        Group::Id(id) => Ok(Some(*id)),
-        Group::Name(name) => {
-            let found = nix::unistd::Group::from_name(name).map_err(io::Error::from)?;
-            Ok(found.map(|group| group.gid.as_raw()))
-        }
+        Group::Id(id) => Some(*id),
+        Group::Name(name) => Some(nix::unistd::Group::from_name(name).ok()??.gid.as_raw()),
     }
 }
 
@@ -261,11 +254,8 @@ mod tests {
 
     #[test]
     fn resolves_names_and_keeps_ids() {
-        assert_eq!(group_id(&Group::Name("root".into())).unwrap(), Some(0));
-        assert_eq!(
-            group_id(&Group::Name("no such group".into())).unwrap(),
-            None
-        );
-        assert_eq!(group_id(&Group::Id(12345)).unwrap(), Some(12345));
+        assert_eq!(group_id(&Group::Name("root".into())), Some(0));
+        assert_eq!(group_id(&Group::Name("no such group".into())), None);
+        assert_eq!(group_id(&Group::Id(12345)), Some(12345));
     }
 }

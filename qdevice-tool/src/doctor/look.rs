@@ -236,18 +236,14 @@ fn last_versions(situation: &Situation) -> BTreeMap<NodeId, u64> {
     situation.nodes().into_iter().filter_map(version).collect()
 }
 
-/// Finds options with which the unit cannot start the daemon.
-fn check_options() -> Option<Finding> {
-    doctor::check_options(DAEMON, corosync_qdevice::cli::check_options)
-}
-
 fn test_files(situation: &Situation, socket: &Path) -> Vec<Finding> {
     let (settings, edit) = (&situation.site.daemon.settings, situation.edit());
     let mut findings = Vec::new();
     if let Some(Ok(config)) = situation.config() {
         let last_run = situation.heuristics.as_ref();
         findings.extend(commands::check(&config, settings, last_run, edit));
-        findings.extend(check_options());
+        let check_options = corosync_qdevice::cli::check_options;
+        findings.extend(doctor::check_options(DAEMON, check_options));
         findings.extend(doctor::check_hooks(
             settings.event_hook.as_ref(),
             crate::command_line::NAME,

@@ -1,15 +1,13 @@
 //! Reports of the server for the tools and D-Bus. They only read its parts.
 
 use super::status::security_text;
-use super::what_if::{WhatIfFault, what_if};
 use crate::base::{Algorithm, ClusterName, KeepActivePartition, NodeId, Quorate, Time};
 use crate::report::{
     Clients, ClusterReport, ConfiguredNode, Heading, HeuristicsResults, History, Moment,
-    NodeReport, Protection, ServerReport, WaitsFor, WhatIf,
+    NodeReport, Protection, ServerReport, WaitsFor,
 };
 use crate::server::Server;
 use crate::server::cluster::{Cluster, Session};
-use std::collections::BTreeSet;
 
 /// Position in the cluster list, to read it page by page. The default is the start.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -114,25 +112,6 @@ impl Server {
         })
     }
 
-    /// Simulates a split into `parts` in which the `unreachable` nodes also lose the server.
-    /// Returns the decision.
-    ///
-    /// # Errors
-    ///
-    /// The cluster is not connected, a node is not configured, or no node reaches the server.
-    pub fn what_if(
-        &self,
-        name: &ClusterName,
-        parts: &[BTreeSet<NodeId>],
-        unreachable: &BTreeSet<NodeId>,
-        heading: Heading,
-    ) -> Result<WhatIf, WhatIfFault> {
-        let Some(cluster) = self.parts.clusters.named(name) else {
-            return Err(WhatIfFault::NotConnected(name.clone()));
-        };
-        what_if(cluster, parts, unreachable, heading)
-    }
-
     /// Returns the text of `corosync-qnetd-tool --security`.
     pub fn security(&self) -> Vec<u8> {
         let report = self.server_report(Heading::of("qnetd-status", Moment::default()));
@@ -166,13 +145,10 @@ impl Server {
     fn report_cluster(&self, cluster: &Cluster, wall: Wall<'_>) -> ClusterReport {
         let summary = cluster.summary();
         let (name, name_hex) = cluster.name().to_text();
-        let mut nodes: Vec<NodeReport> = cluster
+        let nodes: Vec<NodeReport> = cluster
             .sessions()
             .filter_map(|(node, session)| self.report_node(cluster, node, session, wall))
             .collect();
-        for node in &mut nodes {
-            node.may_cast = cluster.guard().holder(node.id).is_some();
-        }
         // Only ffsplit has this setting.
         let keep_active_partition = summary.algorithm == Algorithm::FfSplit
             && summary
@@ -236,7 +212,7 @@ impl Server {
             vote: shown.votes.any,
             ruling: shown.votes.ruling,
             current_vote: shown.votes.current,
-            may_cast: false,
+            may_cast: cluster.guard().holder(id).is_some(),
             joining: cluster.relay().is_joining(id),
         })
     }

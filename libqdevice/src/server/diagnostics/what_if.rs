@@ -3,8 +3,8 @@
 
 use crate::base::{ClusterName, NodeId, Vote};
 use crate::report::{Heading, Outcome, WhatIf};
-use crate::server::cluster::Cluster;
-use crate::vote::{Member, Simulation};
+use crate::server::Server;
+use crate::vote::Simulation;
 use std::collections::BTreeSet;
 
 /// Why a split cannot be simulated.
@@ -18,63 +18,69 @@ pub enum WhatIfFault {
     NoNodeLeft,
 }
 
-/// Simulates a split into `parts` in which the `unreachable` nodes also lose the server. Returns
-/// the decision.
-///
-/// Heuristics results stay the same. Disconnected nodes are assumed to be configured like the
-/// connected ones.
-///
-/// # Errors
-///
-/// A node is not configured, or no node reaches the server.
-pub(super) fn what_if(
-    cluster: &Cluster,
-    parts: &[BTreeSet<NodeId>],
-    unreachable: &BTreeSet<NodeId>,
-    heading: Heading,
-) -> Result<WhatIf, WhatIfFault> {
-    let summary = cluster.summary();
-    let mut simulation = Simulation::copy_of(
-        cluster.judge().clone(),
-        cluster.guard().clone(),
-        summary.members.clone(),
-        summary.finding.clone(),
-    );
-    let assumed: Vec<NodeId> = parts
-        .iter()
-        .flatten()
-        .copied()
-        .filter(|node| !summary.members.contains_key(node))
-        .collect();
-    let known: BTreeSet<NodeId> = summary
-        .members
-        .values()
-        .flat_map(|member| configured(member))
-        .collect();
-    if let Some(unknown) = assumed.iter().find(|node| !known.contains(node)) {
-        return Err(WhatIfFault::NotConfigured(*unknown));
-    }
-    let present: BTreeSet<NodeId> = parts
-        .iter()
-        .flatten()
-        .copied()
-        .filter(|node| !unreachable.contains(node))
-        .collect();
-    if present.is_empty() {
-        return Err(WhatIfFault::NoNodeLeft);
-    }
-    simulation.split(parts, &present);
-    Ok(WhatIf {
-        heading,
-        cluster: cluster.name().to_text().0,
-        parts: parts
+impl Server {
+    /// Simulates a split into `parts` in which the `unreachable` nodes also lose the server. Returns
+    /// the decision.
+    ///
+    /// Heuristics results stay the same. Disconnected nodes are assumed to be configured like the
+    /// connected ones.
+    ///
+    /// # Errors
+    ///
+    /// The cluster is not connected, a node is not configured, or no node reaches the server.
+    pub fn what_if(
+        &self,
+        name: &ClusterName,
+        parts: &[BTreeSet<NodeId>],
+        unreachable: &BTreeSet<NodeId>,
+        heading: Heading,
+    ) -> Result<WhatIf, WhatIfFault> {
+        let Some(cluster) = self.parts.clusters.named(name) else {
+            return Err(WhatIfFault::NotConnected(name.clone()));
+        };
+        let summary = cluster.summary();
+        let mut simulation = Simulation::copy_of(
+            cluster.judge().clone(),
+            cluster.guard().clone(),
+            summary.members.clone(),
+            summary.finding.clone(),
+        );
+        let assumed: Vec<NodeId> = parts
             .iter()
-            .map(|part| part.iter().copied().collect())
-            .collect(),
-        unreachable: unreachable.iter().copied().collect(),
-        assumed,
-        outcome: outcome(&simulation),
-    })
+            .flatten()
+            .copied()
+            .filter(|node| !summary.members.contains_key(node))
+            .collect();
+        let known: BTreeSet<NodeId> = summary
+            .members
+            .values()
+            .flat_map(|member| member.config.ids().iter().copied())
+            .collect();
+        if let Some(unknown) = assumed.iter().find(|node| !known.contains(node)) {
+            return Err(WhatIfFault::NotConfigured(*unknown));
+        }
+        let present: BTreeSet<NodeId> = parts
+            .iter()
+            .flatten()
+            .copied()
+            .filter(|node| !unreachable.contains(node))
+            .collect();
+        if present.is_empty() {
+            return Err(WhatIfFault::NoNodeLeft);
+        }
+        simulation.split(parts, &present);
+        Ok(WhatIf {
+            heading,
+            cluster: cluster.name().to_text().0,
+            parts: parts
+                .iter()
+                .map(|part| part.iter().copied().collect())
+                .collect(),
+            unreachable: unreachable.iter().copied().collect(),
+            assumed,
+            outcome: outcome(&simulation),
+        })
+    }
 }
 
 /// Returns the votes after a simulated split.
@@ -96,10 +102,6 @@ fn outcome(simulation: &Simulation) -> Outcome {
         list.push(node);
     }
     outcome
-}
-
-fn configured(member: &Member) -> impl Iterator<Item = NodeId> + '_ {
-    member.config.ids().iter().copied()
 }
 
 #[cfg(test)]

@@ -63,13 +63,11 @@ pub fn servers_text(node: &Node, verbosity: Verbosity, wall: &dyn Fn(Time) -> St
 
 /// Returns the state of several servers as a whole. They are connected if enough of those that count are.
 fn combined_state(view: &View<'_>) -> ConnectionState {
-    match view.servers[typical_server(view)].state() {
-        ConnectionState::Connected if !view.reaches_majority() => ConnectionState::Disconnected,
-        state @ (ConnectionState::Connected
-        | ConnectionState::Connecting
-        | ConnectionState::ConnectFailed
-        | ConnectionState::Disconnected) => state,
+    let state = view.servers[typical_server(view)].state();
+    if state == ConnectionState::Connected && !view.reaches_majority() {
+        return ConnectionState::Disconnected;
     }
+    state
 }
 
 const fn state_text(state: ConnectionState) -> &'static str {
