@@ -153,11 +153,11 @@ mod tests {
             last: Mutex::default(),
         };
         let [one, two, three] = [1, 2, 3].map(|byte| Fingerprint([byte; 32]));
-        let mut last = BTreeSet::new();
+        let mut before = BTreeSet::new();
         let mut revoked = |text: String| {
             fs::write(source.dir.join(DenyList::FILE), text).unwrap();
-            let list = source.deny_list(&last).unwrap();
-            last.clone_from(list.fingerprints());
+            let list = source.deny_list(&before).unwrap();
+            before.clone_from(list.fingerprints());
             [one, two, three].map(|certificate| list.contains(&certificate))
         };
         assert_eq!(revoked(format!("{one}\n{two}\n")), [true, true, false]);
