@@ -195,7 +195,7 @@ impl CertError {
     }
 
     /// Returns a function for `map_err` that wraps an OpenSSL error.
-    pub(crate) fn openssl(operation: &'static str) -> impl Fn(openssl::error::ErrorStack) -> Self {
+    pub fn openssl(operation: &'static str) -> impl Fn(openssl::error::ErrorStack) -> Self {
         move |error| Self::OpenSsl {
             operation,
             reason: error.to_string(),

@@ -279,10 +279,7 @@ impl Joining {
             context.set_verify(SslVerifyMode::NONE);
             SslStream::new(Ssl::new(&context.build())?, stream)
         };
-        let mut stream = build().map_err(|error| CertError::OpenSsl {
-            operation: "configuring TLS",
-            reason: error.to_string(),
-        })?;
+        let mut stream = build().map_err(CertError::openssl("configuring TLS"))?;
         let connected = timeout(CONNECT_TIMEOUT, Pin::new(&mut stream).connect()).await;
         connected?.map_err(|error| Attempt::Retry(format!("the TLS handshake failed: {error}")))?;
         let ssl = stream.ssl();
@@ -350,10 +347,7 @@ impl Joining {
         let request = Request::new(&name, &self.key)?.to_der()?;
         let pem = X509Req::from_der(&request)
             .and_then(|request| request.to_pem())
-            .map_err(|error| CertError::OpenSsl {
-                operation: "encoding the request",
-                reason: error.to_string(),
-            })?;
+            .map_err(CertError::openssl("encoding the request"))?;
         let request = SignMe {
             node: host_name(),
             request: String::from_utf8_lossy(&pem).into_owned(),

@@ -202,10 +202,7 @@ fn context(database: &Path) -> Result<SslContext, CertError> {
         }
         Ok(context.build())
     };
-    build().map_err(|error: openssl::error::ErrorStack| CertError::OpenSsl {
-        operation: "configuring TLS",
-        reason: error.to_string(),
-    })
+    build().map_err(CertError::openssl("configuring TLS"))
 }
 
 /// Replaces unusual characters in the host name of a node, because the name is written to files and

@@ -54,10 +54,9 @@ pub(crate) fn print(env: &mut Env<'_>, name: CertifiedName) -> Result<(), Failur
 /// Users paste the script into their shell. It runs in a subshell, so that an error does not close
 /// their shell.
 fn text(name: &CertifiedName, authority: &X509Ref, bundle: &[u8]) -> Result<String, CertError> {
-    let pem = authority.to_pem().map_err(|error| CertError::OpenSsl {
-        operation: "encoding a certificate",
-        reason: error.to_string(),
-    })?;
+    let pem = authority
+        .to_pem()
+        .map_err(CertError::openssl("encoding a certificate"))?;
     let authority = String::from_utf8_lossy(pem.trim_ascii_end());
     let encoded = encode_block(bundle);
     let chunks: Vec<_> = encoded.as_bytes().chunks(76).collect();

@@ -72,10 +72,9 @@ impl JoinedDir {
 
     /// Stores a certificate with the name of its node.
     pub(crate) fn store(&self, certificate: &X509, node: &str) -> Result<(), CertError> {
-        let pem = certificate.to_pem().map_err(|error| CertError::OpenSsl {
-            operation: "encoding a certificate",
-            reason: error.to_string(),
-        })?;
+        let pem = certificate
+            .to_pem()
+            .map_err(CertError::openssl("encoding a certificate"))?;
         self.write(
             &file_name(certificate)?,
             &[format!("{JOINED_NODE}{node}\n").as_bytes(), &pem].concat(),
