@@ -101,7 +101,11 @@ second_release() {
     inside mv /srv/rpm /srv/site/rpm
     check "the next version is signed" signs_as "$key" second
     check "an existing directory is not replaced" refuses 'already exists' "$publish" sign corosync-qdevice "$work/second" "$work/signed"
+    check "its jobs may publish it" "$publish" newest
     check "the next version is deployed" deploys
+    check "its jobs can be repeated" "$publish" newest
+    set_version "$version"
+    check "but not those of the first version" refuses 'too late' "$publish" newest
 
     check "unattended-upgrades runs" updates_itself
     check "and leaves the arbiter alone" runs_version "$first"
