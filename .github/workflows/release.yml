@@ -75,15 +75,16 @@ jobs:
         run: dist/publish image files rehearsal oci:image
       # Others can download artifacts, so a rehearsal keeps nothing that it has signed.
       - if: github.event_name == 'push'
-        uses: actions/upload-pages-artifact@fc324d3547104276b827a68afc52ff2a11cc49c9 # v5.0.0
-        with:
-          path: signed/site
-          retention-days: 30
-      - if: github.event_name == 'push'
         uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
         with:
           name: assets
           path: signed/assets
+      # This step is the last one, because deploy-pages fails if a repeated job has uploaded a second site.
+      - if: github.event_name == 'push'
+        uses: actions/upload-pages-artifact@fc324d3547104276b827a68afc52ff2a11cc49c9 # v5.0.0
+        with:
+          path: signed/site
+          retention-days: 30
 
   site:
     if: github.event_name == 'push'
