@@ -119,7 +119,7 @@ stand_ins() { # CARGO
             esac'
     done
     stand_in /run/daemon "echo \"version '4'\""
-    mv /usr/bin/apt-get /usr/bin/apt-get.real
+    for name in apt-get dpkg-checkbuilddeps; do mv /usr/bin/$name /usr/bin/$name.real; done
     for name in apt-get dnf rpm dpkg-checkbuilddeps; do stand_in /usr/bin/$name :; done
     stand_in /usr/bin/rpmbuild 'cd target/rpm/packages; mkdir -p RPMS/all; version=$(sed -n "s/^Version: *//p" ./*.spec)
         touch RPMS/all/corosync-qnetd-$version-1.rpm RPMS/all/corosync-qdevice-$version-1.rpm'
@@ -141,12 +141,23 @@ enter_clone() { # DIRECTORY
     plant /srv/cluster/{notes,deb/own.deb,build-root/notes,quick/notes,dist/notes,target/debian/packages/own.deb}
 }
 
+# dpkg describes pkg-config as on Ubuntu 22.04, where apt would have to remove it to install pkgconf.
+builds_with_pkg_config() {
+    local PATH=/run/ubuntu:$PATH
+    stand_in /run/ubuntu/apt-get false
+    stand_in /run/ubuntu/dpkg-checkbuilddeps 'dpkg-checkbuilddeps.real --admindir=/run/ubuntu "$@"'
+    printf 'Package: %s\nStatus: install ok installed\nVersion: 1\nArchitecture: all\n%s\n\n' pkg-config 'Multi-Arch: foreign' \
+        build-essential 'Provides: ca-certificates, debhelper-compat (= 13), libssl-dev' >/run/ubuntu/status
+    dist/build-deb
+}
+
 builds() {
     local -x DEB_FOLDER=/srv/cluster PACKAGE_FOLDER=/srv/cluster ENVIRONMENT=production CARGO_HOME=/run/cargo
     enter_clone /srv/plain/clone
     check "dist/build-deb ignores CDPATH" harmless interrupted KILL cargo env CDPATH=/srv/cluster dist/build-deb
     tries cargo dist/build-deb
     check "it prints no error without Debian's Rust" test "$(grep -c 'dh: error' /run/output)" = 0
+    check "it accepts pkg-config instead of pkgconf" builds_with_pkg_config
     tries cargo dist/build-rpm
     stand_in /run/rhel8/rpm 'echo 1.1.1k'
     PATH=/run/rhel8:$PATH check "it stops at once on RHEL 8" says 'need OpenSSL 3' dist/build-rpm
