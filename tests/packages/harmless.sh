@@ -165,6 +165,9 @@ builds() {
         diff -rq dist /run/crlf/dist'
     enter_clone '/srv/cluster tools/clone'
     tries cargo dpkg-buildpackage -b --no-sign
+    interrupts cargo dpkg-buildpackage -b --no-sign -Ppkg.corosync-qdevice.system-crates
+    check "dist/system-crates changes only its copy" harmless dist/system-crates /run/copy
+    check "and refuses an existing directory" harmless says 'File exists' dist/system-crates /srv/cluster
     enter_clone '/srv/cluster&tools/clone'
     interrupts cargo dpkg-buildpackage -b --no-sign
     check "dist/build-rpm refuses a path with &" harmless says 'Move the clone' dist/build-rpm
@@ -222,6 +225,24 @@ release_scripts() {
     check "make.sh refuses a directory with other files" harmless says 'use a new' $make /srv/release /srv/results
     check "it hides the machine's options" harmless says 'no options' $make /srv/release /tmp/stored
     INSIDE=1 check "it ignores INSIDE" unshare -m sh -c '"$@"; ! mountpoint /etc/corosync' - $make /srv/release /tmp/stored
+}
+
+publication() {
+    local script
+    local PATH=/run/site:$PATH
+    enter_clone /srv/plain/clone
+    stand_in /run/site/gpg 'touch "${GNUPGHOME:-$HOME}/imported"'
+    stand_in /run/site/gpgconf :
+    for script in publication sid; do interrupts mmdebstrap tests/packages/$script.sh; done
+
+    stand_in /run/site/cargo '[ "$1" != install ] || echo "cargo $*" >>/run/alarms'
+    check "xtask/install-tool keeps an installed tool" harmless xtask/install-tool deny
+
+    stand_in /run/site/curl 'printf 404; exit 22'
+    sed -i 's/\.invalid/.test/' debian/control
+    plant "/run/files/corosync-qdevice-$(dpkg-parsechangelog -S Version | sed 's/-1$//').tar.xz"
+    check "dist/publish refuses an existing directory" harmless says 'already exists' dist/publish sign KEY /run/files /srv/cluster
+    SIGNING_KEY=key check "it leaves the user's keyring alone" harmless says 'no folder apt' dist/publish sign KEY /run/files /run/signed
 }
 
 long_tests() { # TEST_PROGRAM
@@ -338,6 +359,7 @@ case $$:${2:-} in
     builds
     container
     release_scripts
+    publication
     long_tests "$(grep /deps/long- <<<"$3")"
     tasks
     exit $failed
