@@ -49,7 +49,8 @@ deploys() {
 # The web server shares the loopback interface with this script, and ends with the machine. Sets $url.
 starts_web_server() {
     inside mkdir /srv/site /root/give
-    "$here/sysboot.sh" online "$machine" python3 -u -m http.server --bind 127.0.0.1 --directory /srv/site 0 >"$work/web.log" 2>&1 &
+    # Without setsid, the shutdown would suspend nsenter together with the web server, and never finish.
+    "$here/sysboot.sh" online "$machine" setsid -f python3 -u -m http.server --bind 127.0.0.1 --directory /srv/site 0 >"$work/web.log" 2>&1
     soon "the web server starts" grep 'port [0-9]' "$work/web.log"
     url=http://127.0.0.1:$(sed -n 's/.* port \([0-9]*\) .*/\1/p' "$work/web.log")
 }
