@@ -102,7 +102,7 @@ guide_debian_13() {
 revokes_node2() {
     step server 'corosync-qnetd-tool certs revoke trial --node node2 --yes'
     soon "node2 has lost the vote" votes 1
-    makes_token
+    makes_token --add
     step node2 "$tool join $token"
 }
 
