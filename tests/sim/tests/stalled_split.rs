@@ -100,3 +100,37 @@ fn three_arbiters_decide_like_one_with_lms() {
 fn three_decide_like_one_when_replies_are_lost() {
     sweep(Algorithm::FfSplit, false);
 }
+
+/// Node 1 loses its whole network while arbiter 3 is down, and then only reaches arbiter 1 again.
+#[test]
+fn node_that_reaches_one_arbiter_does_not_block_the_other_half() {
+    let cut = |server| {
+        let (node, up, down) = (0, true, true);
+        FaultKind::Only(vec![server], Box::new(FaultKind::Cut { node, up, down }))
+    };
+    for outage in (1_000..12_000).step_by(500) {
+        let mut plan = Plan::with_quiet_servers(1, Algorithm::FfSplit, 2, 3);
+        (plan.token, plan.faults_end) = (2_200, 60_000);
+        let lost = FaultKind::Only(vec![2], Box::new(FaultKind::KillServer));
+        for (at, duration, kind) in [
+            (20_000, u64::MAX, lost),
+            (SPLIT_AT, u64::MAX, FaultKind::Partition(vec![0, 1])),
+            (SPLIT_AT, outage, cut(0)),
+            (SPLIT_AT, u64::MAX, cut(1)),
+        ] {
+            plan.faults.push(Fault { at, duration, kind });
+        }
+        let outcome = World::new(&plan, Flaw::None).traced().run();
+        assert_eq!(outcome.violation, None, "{plan}");
+        let lines = outcome.trace.iter();
+        let quorum: Vec<_> = lines
+            .skip_while(|line| !line.contains("begins: Partition"))
+            .filter(|line| line.contains("node 2 is quorate"))
+            .collect();
+        assert!(!quorum.is_empty(), "{outage} ms");
+        assert!(
+            quorum.iter().all(|line| line.contains("true")),
+            "{outage} ms: {quorum:?}"
+        );
+    }
+}

@@ -35,7 +35,8 @@ impl Reach {
     ///
     /// When an arbiter fails or returns, the partitions notice that at different times. The vote must not move just for that
     /// reason, so a change that could move it is delayed: a gain in a partition that the arbiters have refused, and a loss in any other.
-    /// A partition that is still waiting for their decision reports a gain at once, or they would decide on outdated information.
+    /// A partition that is still waiting for their decision reports a gain at once and a loss soon, or they would decide on outdated
+    /// information.
     pub(in crate::client) fn update(
         &mut self,
         servers: &Servers,
@@ -48,26 +49,26 @@ impl Reach {
         }
         let reported = turn.local.lacks_servers;
         let actual = self.is_unserved && reaches_too_few(servers, quorum, turn);
-        let could_move_vote =
-            self.is_unserved && actual != reported && actual != is_refused(servers, turn);
+        let is_chosen = (0..servers.len()).any(|server| turn.is_backed_by(server));
+        let is_against = servers
+            .iter()
+            .any(|link| link.is_running() && link.is_against());
+        let is_refused = is_against && !is_chosen;
+        let could_move_vote = self.is_unserved && actual != reported && actual != is_refused;
         if !could_move_vote || turn.timers.is_expired(Timer::Reach, turn.now) {
             turn.timers.stop(Timer::Reach);
             return actual;
         }
         if !turn.timers.is_running(Timer::Reach) {
-            turn.timers.set(Timer::Reach, turn.now.after(DELAY));
+            let delay = if is_chosen || is_refused {
+                DELAY
+            } else {
+                BRIEF_DELAY
+            };
+            turn.timers.set(Timer::Reach, turn.now.after(delay));
         }
         reported
     }
-}
-
-/// Whether a connected arbiter has refused this ring, and none has chosen it.
-fn is_refused(servers: &Servers, turn: &Turn<'_>) -> bool {
-    let is_chosen = (0..servers.len()).any(|server| turn.is_backed_by(server));
-    !is_chosen
-        && servers
-            .iter()
-            .any(|link| link.is_running() && link.is_against())
 }
 
 /// Whether the ring needs the vote, and the node reaches no majority of several arbiters.
@@ -96,3 +97,6 @@ fn is_answering(servers: &Servers, server: usize, turn: &Turn<'_>) -> bool {
 
 /// Time within which all partitions normally notice that an arbiter has failed or returned.
 const DELAY: Millis = Millis(5_000);
+
+/// Time within which the connections to all arbiters recover from a stall, because TCP retransmits at least once a second.
+const BRIEF_DELAY: Millis = Millis(1_000);
