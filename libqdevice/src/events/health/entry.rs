@@ -1,6 +1,6 @@
 //! The state of one problem in a tracker.
 
-use super::recurrence::Recurrence;
+use super::recurrence::{Recurrence, STAY};
 use super::urgency::{SETTLING, Urgency};
 use crate::base::{Millis, Time};
 use crate::report::{HealthLevel, Problem};
@@ -15,6 +15,8 @@ pub(in crate::events) struct Entry {
     occurrence: Occurrence,
     /// How the last event has described the problem. `None` unless it is open.
     announced: Option<Course>,
+    /// Whether hooks and D-Bus have been told that this unstable problem is gone for now.
+    is_paused: bool,
     /// Whether some occurrence since the last all-clear has been a failure.
     has_failed: bool,
     /// When the problem last began or ended.
@@ -53,6 +55,7 @@ impl Entry {
             urgency: None,
             occurrence: Occurrence::Undecided,
             announced: None,
+            is_paused: false,
             has_failed: false,
             changed_at: now,
             recovered_at: now,
@@ -128,6 +131,23 @@ impl Entry {
     /// Returns when the present outage of an unstable problem has lasted long enough to be announced.
     pub(super) fn stays_at(&self) -> Time {
         self.changed_at.after(self.history.notable_outage())
+    }
+
+    /// Returns when to tell hooks and D-Bus that an unstable problem has paused or returned. A flapping one changes too often.
+    pub(super) fn turns_at(&self) -> Option<Time> {
+        let delay = match self.urgency {
+            Some(urgency) if self.is_paused => urgency.failure_after(),
+            None if self.history.is_slow() && !self.is_paused => STAY,
+            Some(_) | None => return None,
+        };
+        self.is_open().then(|| self.changed_at.after(delay))
+    }
+
+    /// Records the pause or the return if it is [due](Self::turns_at). Returns whether the problem has returned.
+    pub(super) fn turn(&mut self, now: Time) -> bool {
+        let is_due = self.turns_at().is_some_and(|at| at <= now);
+        self.is_paused ^= is_due;
+        is_due && !self.is_paused
     }
 
     pub(in crate::events) fn course(&self, now: Time) -> Course {
@@ -215,7 +235,7 @@ impl Entry {
         if take(&mut self.has_failed) || self.history.is_unstable() {
             self.history.on_all_clear();
         }
-        self.announced = None;
+        (self.announced, self.is_paused) = (None, false);
     }
 
     /// Forgets old failures. Returns whether the entry is still needed.

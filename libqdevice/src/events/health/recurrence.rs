@@ -1,8 +1,8 @@
 //! The rule for problems that keep returning. Hooks, D-Bus and mail all follow it.
 //!
 //! A problem becomes *unstable* when it fails for the fourth time in a row, or when it returns after its second all-clear. From then
-//! on, an outage or a recovery is only announced once it has lasted twice as long as the earlier ones. A problem that returns at any
-//! regular interval therefore causes only a few events.
+//! on, an outage or a recovery is only mailed once it has lasted twice as long as the earlier ones. A problem that returns at any
+//! regular interval therefore causes only a few mails. Hooks and D-Bus still get each return, unless the problem is flapping.
 
 use super::urgency::SETTLING;
 use crate::base::{Millis, Time};
@@ -42,6 +42,11 @@ impl Recurrence {
     /// Whether the failures follow each other so quickly that `status` warns of them.
     pub(super) const fn is_flapping(&self) -> bool {
         self.in_a_row >= MAX_IN_A_ROW
+    }
+
+    /// Whether the problem is unstable, but returns so slowly that hooks and D-Bus can follow it.
+    pub(super) fn is_slow(&self) -> bool {
+        self.hold() > QUIET && !self.is_flapping()
     }
 
     /// Returns how long the problem must stay away to get its all-clear.

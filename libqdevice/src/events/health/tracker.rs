@@ -14,6 +14,8 @@ use std::mem::take;
 #[derive(Debug, Clone)]
 pub(in crate::events) struct Tracker {
     level: HealthLevel,
+    /// The same, but without the [turns](Self::announce_turns) of unstable problems.
+    steady_level: HealthLevel,
     /// Ordered by problem.
     entries: Vec<Entry>,
     /// Since when some unannounced problem has been present. All problems share this timer, so that those that begin together
@@ -63,6 +65,7 @@ impl Tracker {
     pub(super) fn new(now: Time, stored: Option<StoredProblems>) -> Self {
         let mut tracker = Self {
             level: HealthLevel::Starting,
+            steady_level: HealthLevel::Starting,
             entries: Vec::new(),
             troubled_since: None,
             changed_at: now,
@@ -77,6 +80,7 @@ impl Tracker {
         }
         for (problem, course) in stored.problems.into_iter().chain(stored.newer_problems) {
             (tracker.level, tracker.has_restarted) = (stored.level, true);
+            tracker.steady_level = stored.level;
             if let Some(entry) = tracker.entry(now, &problem, Recurrence::default()) {
                 entry.reopen(course, &stored.planned);
             }
@@ -203,7 +207,7 @@ impl Tracker {
         self.entries
             .iter()
             .flat_map(|entry| [entry.fails_at(self.grace_until), entry.forget_at()])
-            .chain([self.event_due_at()])
+            .chain([self.event_due_at(), self.turn_due_at()])
             .flatten()
             .min()
     }
@@ -232,7 +236,7 @@ impl Tracker {
         self.entries.retain_mut(|entry| entry.forget(now));
         // The server has a tracker for each of thousands of clusters.
         self.entries.shrink_to_fit();
-        announcement
+        announcement.or(self.announce_turns(now))
     }
 
     fn observe(&mut self, now: Time, present: &[(Problem, Urgency)]) {
@@ -270,6 +274,24 @@ impl Tracker {
         self.entries.get_mut(index)
     }
 
+    fn turn_due_at(&self) -> Option<Time> {
+        self.entries.iter().filter_map(Entry::turns_at).min()
+    }
+
+    /// Keeps the level true while unstable problems pause and return. These events are not mailed.
+    fn announce_turns(&mut self, now: Time) -> Option<Announcement> {
+        if self.turn_due_at()? > now {
+            return None;
+        }
+        let turn = |entry: &mut Entry| entry.turn(now).then(|| entry.problem().clone());
+        let returned: Vec<Problem> = self.entries.iter_mut().filter_map(turn).collect();
+        let mut turns = self.summary(now);
+        turns.news.retain(|(one, _)| returned.contains(one));
+        turns.level.new = turns.level.new.max(HealthLevel::Degraded);
+        (self.level, turns.is_routine) = (turns.level.new, true);
+        (turns.level.is_real() || !turns.news.is_empty()).then_some(turns)
+    }
+
     fn event_due_at(&self) -> Option<Time> {
         let alarms = self.entries.iter().filter_map(|one| self.alarm_due_at(one));
         let all_clears = [Course::Lasting, Course::Unstable]
@@ -285,7 +307,7 @@ impl Tracker {
         // One bad link makes several problems unstable, and only the first of them is news.
         let says_unstable = |one: &Entry| one.announced() == Some(Course::Unstable);
         let is_news = if entry.is_open() {
-            is_urgent && self.level != HealthLevel::Inquorate
+            is_urgent && self.steady_level != HealthLevel::Inquorate
                 || entry.has_become_unstable() && !self.entries.iter().any(says_unstable)
         } else {
             is_urgent || entry.has_become_unstable()
@@ -336,7 +358,7 @@ impl Tracker {
                 self.troubled_since = Some(now);
             } else if let Some(level) = entry.level(now) {
                 let is_new = entry.announce(now);
-                is_routine &= entry.is_planned() || !is_new && level <= self.level;
+                is_routine &= entry.is_planned() || !is_new && level <= self.steady_level;
                 raised.extend(is_new.then_some(problem));
             } else if entry.is_open() {
                 // A node that was without its arbiter and is now dead has not recovered.
@@ -353,7 +375,7 @@ impl Tracker {
             .news
             .retain(|(problem, _)| raised.contains(problem));
         announcement.news.extend(cleared);
-        self.level = announcement.level.new;
+        (self.level, self.steady_level) = (announcement.level.new, announcement.level.new);
         if announcement.open.is_empty() {
             announcement.hold = held;
         }

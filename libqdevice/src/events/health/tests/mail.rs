@@ -251,7 +251,7 @@ fn paced_flapping_hides_no_quorum_loss() {
     for _ in 0..20 {
         world.flap(&[N2], 35, 175);
     }
-    assert_eq!(world.events[N2].len(), 5);
+    assert_eq!(world.events[N2].len(), 6);
     assert_eq!(
         world.mails()[N2],
         ["degraded arbiter-lost"; 3].join(" | ok | ")
@@ -421,6 +421,32 @@ fn better_level_ends_silence_about_quorum() {
     assert_eq!(last_record(&world, N2)["new"], "degraded");
     world.flap(&[RING], 8, 0);
     assert_eq!(last_record(&world, N2)["new"], "inquorate");
+}
+
+#[test]
+fn hooks_follow_an_unstable_problem_during_its_hold() {
+    let mut world = World::healthy();
+    for _ in 0..3 {
+        world.flap(&[RING], 30, 400);
+    }
+    world.mails();
+    world.events.iter_mut().for_each(Vec::clear);
+    world.flap(&[RING], 50, 200);
+    // Node 2 reports the loss of quorum at once, and the loss of its peer a moment later.
+    let levels = |host: usize| -> Vec<_> {
+        let changes = world.events[host].iter().filter_map(|event| event.change);
+        changes.map(|change| (change.old, change.new)).collect()
+    };
+    assert_eq!(
+        levels(N2),
+        [
+            ("degraded", "inquorate"),
+            ("inquorate", "inquorate"),
+            ("inquorate", "degraded")
+        ]
+    );
+    assert_eq!(levels(N1), [("degraded", "degraded")]);
+    assert_eq!(world.mails(), NONE);
 }
 
 #[test]
