@@ -91,8 +91,11 @@
             mode: "644"
           when: has_apt
 
-        - name: Read its list of packages
-          ansible.builtin.command: apt-get update
+        # Without our list, apt would install the C package. A fault in another source is no reason to stop.
+        - name: Read the lists of packages
+          ansible.builtin.shell: |
+            apt-get update
+            apt-get update --error-on=any --no-list-cleanup -o Dir::Etc::SourceList=sources.list.d/corosync-qdevice.list -o Dir::Etc::SourceParts=-
           changed_when: false
           when: has_apt
 
@@ -204,7 +207,7 @@
         source: "{{ '/var/cache/' + package_file if has_file else package }}"
       block:
         - name: Install it with apt
-          ansible.builtin.command: apt-get install -y -o Dpkg::Options::=--force-confold {{ source }}
+          ansible.builtin.command: apt-get install -y -o DPkg::Lock::Timeout=60 -o Dpkg::Options::=--force-confold {{ source }}
           environment:
             DEBIAN_FRONTEND: noninteractive
           when: has_apt

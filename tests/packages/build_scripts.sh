@@ -171,6 +171,10 @@ playbook_other_sources() {
     on node1 'echo "not the key" >/root/give/key.asc'
     refuses node1 "(cd /root/give && $play -e qdevice_repository=http://10.0.0.1)" 'is not signed'
     machine=node1 give "$site/key.asc" "$work"/rpms/*
+    refuses node1 "(cd /root/give && $play -e qdevice_repository=http://10.0.0.1:1)" 'Failed to fetch'
+    on node2 'echo "deb http://10.0.0.1/absent ./" >/etc/apt/sources.list'
+    # As unattended-upgrades would, another program holds the lock of dpkg.
+    on node2 'systemd-run -q python3 -c "import fcntl, time; lock = open(\"/var/lib/dpkg/lock-frontend\", \"w\"); fcntl.lockf(lock, fcntl.LOCK_EX); time.sleep(50)"'
     step node1 "$play -e qdevice_repository=http://10.0.0.1"
     check "apt has replaced the C package" on node2 'dpkg -s corosync-qdevice | grep "^Version: 4" && dpkg -P corosync-qdevice'
     machines=node2 check "dnf knows a distribution" gets_distribution 1.88.0
