@@ -85,4 +85,5 @@ guide_compose() {
     lan_down
 }
 
+# shellcheck disable=SC2119 # The nodes need no further packages.
 machines_have && run_trials guide_container guide_compose

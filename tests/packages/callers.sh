@@ -126,7 +126,7 @@ crmsh_steps() {
 callers_pcs() {
     local machines="server node1" transcript text
     say "pcs sets up, changes and destroys the device"
-    machines_have pcs pacemaker && same_transcripts pcs_steps || return
+    machines_have pcs pacemaker-cli-utils pacemaker && same_transcripts pcs_steps || return
     for text in "Quorum device 'net' initialized" $'State:\t\t\tConnected' 'Cluster "trial":' 'certificate is valid' \
         'configuration files removed'; do
         check "it says: $text" grep -F "$text" "$transcript"

@@ -9,7 +9,7 @@ set -u
 
 guide_pcs() {
     say "pcs"
-    machines_have pcs pacemaker || return
+    machines_have pcs pacemaker-cli-utils pacemaker || return
     fresh_machines || return
     pcs_cluster
     leads_to_vote $tools pcs
@@ -64,7 +64,7 @@ two_more_arbiters() {
 three_arbiters_pcs() {
     local machines="server node1 node2 node3 server2 server3" list=/etc/corosync/corosync.conf
     say "pcs adds and removes a node of a cluster with three arbiters"
-    machines_have pcs pacemaker || return
+    machines_have pcs pacemaker-cli-utils pacemaker || return
     fresh_machines || return
     pcs_cluster
     leads_to_vote $tools pcs
@@ -146,7 +146,7 @@ guide_proxmox() {
 guide_pcs_new_node() {
     local machines="server node1 node2 node3" name token
     say "pcs adds a node, and the server has no pcsd"
-    machines_have pcs pacemaker || return
+    machines_have pcs pacemaker-cli-utils pacemaker || return
     fresh_machines || return
     pcs_cluster
     on server 'systemctl stop pcsd'
@@ -171,7 +171,7 @@ guide_pcs_new_node() {
 commands_pcs() {
     local commands=0 token name
     say "One command on each machine: pcs"
-    machines_have pcs pacemaker || return
+    machines_have pcs pacemaker-cli-utils pacemaker || return
     installed_machines "$trial_root" || return
     pcs_cluster
     on server 'systemctl stop pcsd'

@@ -44,7 +44,7 @@ package_files() {
 
 fresh_installation() {
     say "A clean root: the server installed, a node of C"
-    machines_have man-db polkitd || return
+    machines_have man-db polkitd resource-agents || return
     up fresh "$trial_root" || return
     check "installs" install_debs "$(ours qnetd)"
     check "has what dist/contents lists" has_what_is_listed qnetd
@@ -105,7 +105,7 @@ fresh_installation() {
 # What pcs does on the host of the server; Debian's package fails there, because its folder is root's.
 pcs_sets_up() {
     say "pcs on a server"
-    machines_have pcs pacemaker || return
+    machines_have pcs pacemaker-cli-utils pacemaker || return
     up pcs "$trial_root" || return
     check "installs" install_debs "$(ours qnetd)" "$(ours qdevice)"
     check "pcs qdevice status net" inside pcs qdevice status net --full

@@ -6,7 +6,7 @@ set -u
 
 # Three fresh machines, set up with the README and the guide. Then each problem that the doctors solve with systemd's help.
 three_machines() {
-    machines_have firewalld ufw systemd-timesyncd || return
+    machines_have firewalld nftables ufw systemd-timesyncd || return
     lan_up || return
     first_steps
     proposed_commands

@@ -140,6 +140,7 @@ small_root=$roots/small-root
 small_root() { made_root "$small_root" bookworm corosync,libnss3-tools; }
 
 # machines_have [PACKAGE...]: sets $trial_root to a minimal Debian 12 with corosync, ssh and these packages, whose services do not run.
+# shellcheck disable=SC2120 # Some scripts need no further packages.
 machines_have() {
     trial_root=$roots/$(printf '%s-' ssh "$@")root
     made_root "$trial_root" bookworm "$(printf '%s,' corosync libnss3-tools "$@")openssh-server" '
