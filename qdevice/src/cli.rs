@@ -3,7 +3,7 @@
 use clap::Command;
 use libqdevice::client::QdeviceSettings;
 use libqdevice::io::log::{Debug, Place};
-use libqdevice::io::options::{BadOption, Given, flag, parse, program, valued};
+use libqdevice::io::options::{BadOption, flag, parse, program, valued};
 use libqdevice::io::{help_options, socket_group};
 use libqdevice::settings::{Settings, SettingsError, split};
 use std::ffi::OsString;
@@ -56,17 +56,12 @@ pub fn read(args: impl IntoIterator<Item = OsString>) -> Result<Invocation, CliE
     let (mut debug, mut place) = (0_u8, Place::Background);
     let (mut settings, mut group) = (QdeviceSettings::default(), None);
     for given in parse(&command(), args) {
-        let Given {
-            letter,
-            long,
-            value,
-            ..
-        } = given?;
-        match letter {
+        let given = given?;
+        match given.letter {
             'd' => debug = debug.saturating_add(1),
             'f' => place = Place::Foreground,
             'S' => {
-                let text = value.into_string().map_err(CliError::NotUtf8)?;
+                let text = given.value.into_string().map_err(CliError::NotUtf8)?;
                 for (name, value) in split(&text) {
                     // This daemon has no deprecated settings.
                     settings.apply(&format!("{name}={value}"))?;
@@ -75,7 +70,7 @@ pub fn read(args: impl IntoIterator<Item = OsString>) -> Result<Invocation, CliE
                     }
                 }
             }
-            '-' if long.as_deref() == Some("version") => return Ok(Invocation::ShowVersion),
+            '-' if given.long.as_deref() == Some("version") => return Ok(Invocation::ShowVersion),
             '-' => return Ok(Invocation::ShowHelp),
             _ => return Ok(Invocation::ShowUsage),
         }

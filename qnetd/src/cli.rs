@@ -1,7 +1,7 @@
 use libqdevice::base::{Algorithm, TlsSupport};
 use libqdevice::io::log::{Debug, Place};
 use libqdevice::io::option_files::OptionFiles;
-use libqdevice::io::options::{BadOption, Given, flag, parse, program, valued};
+use libqdevice::io::options::{BadOption, flag, parse, program, valued};
 use libqdevice::io::{help_hint, help_options, socket_group};
 use libqdevice::server::QnetdSettings;
 use libqdevice::settings::{Deprecated, Settings, SettingsError, bool_word, number, split};
@@ -131,20 +131,15 @@ pub(crate) fn read(
 ) -> Result<Invocation, CliError> {
     let (mut cli, mut debug) = (Cli::default(), 0_u8);
     for given in parse(&command(), args) {
-        let Given {
-            letter,
-            long,
-            value,
-            ..
-        } = given.map_err(CliError::Option)?;
-        match letter {
-            '-' if long.as_deref() == Some("version") => return Ok(Invocation::ShowRelease),
+        let given = given.map_err(CliError::Option)?;
+        match given.letter {
+            '-' if given.long.as_deref() == Some("version") => return Ok(Invocation::ShowRelease),
             '-' => return Ok(Invocation::ShowHelp),
             'h' => return Ok(Invocation::ShowUsage),
             'v' => return Ok(Invocation::ShowVersion),
             'd' => debug = debug.saturating_add(1),
             _ => cli
-                .take(letter, value, deprecated)
+                .take(given.letter, given.value, deprecated)
                 .map_err(CliError::Value)?,
         }
     }

@@ -195,7 +195,8 @@ fn is_unchanged_since(path: &Path, moment: Time) -> bool {
     if seconds.saturating_add(found.ctime_nsec() / 1_000_000) <= limit {
         return true;
     }
-    // chmod and chown also update the ctime. A copy has a new birth time, and a rename modifies the parent directory.
+    // chmod and chown also update the ctime. A new file has a new birth time, and a rename modifies the parent directory.
+    // An old copy that is written over the file with its times goes unnoticed, as does a standby that was never copied back.
     let is_old = |time: Option<SystemTime>| {
         time.is_some_and(|time| DateTime::<Utc>::from(time).timestamp_millis() <= limit)
     };

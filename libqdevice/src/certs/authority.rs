@@ -44,12 +44,7 @@ impl Authority {
             )
         };
         let certificate = build().map_err(CertError::openssl("creating the CA"))?;
-        Ok(Self {
-            certificate,
-            key,
-            days: None,
-            replaced: None,
-        })
+        Self::of(certificate, key)
     }
 
     /// Creates a CA from an existing certificate and its key. Fails if the key does not belong to the

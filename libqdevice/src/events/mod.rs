@@ -17,8 +17,6 @@ pub use health::{
     ClusterHealth, KnownClusters, NodeHealth, NodeProblems, Troubles, UnknownCluster,
 };
 pub use mail::{Delivery, Errand, Mail, Outbox, StoredAlarms};
-#[cfg(feature = "io")]
-pub(crate) use record::prefix;
 pub use record::{Record, SCHEMA, Source};
 pub use server_events::{RejectionLimit, server_events};
 

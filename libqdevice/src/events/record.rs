@@ -1,4 +1,5 @@
 use super::Event;
+use crate::report::phrases::prefix;
 use serde::Serialize;
 
 /// Version of the JSON format of [`Record`]. It stays the same when fields are added.
@@ -66,14 +67,6 @@ impl Record {
 
 /// Longest line in a mail, in bytes. RFC 5321 allows 998, but dma refuses a line of that length.
 pub(super) const MAX_MAIL_LINE: usize = 990;
-
-/// Returns the longest start of a text that has at most `limit` bytes.
-pub(crate) fn prefix(text: &str, limit: usize) -> &str {
-    (0..=limit.min(text.len()))
-        .rev()
-        .find_map(|end| text.get(..end))
-        .unwrap_or_default()
-}
 
 impl Source {
     /// Returns the name used in JSON.

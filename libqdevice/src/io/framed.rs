@@ -93,12 +93,6 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Framed<S> {
         self.deframer.set_limit(limit);
     }
 
-    /// Returns why the current message will be skipped. `None` if its header is valid or
-    /// incomplete.
-    pub fn skipping(&self) -> Option<Malformed> {
-        self.deframer.skipping()
-    }
-
     /// Appends an encoded message to the send queue. The queue itself has no limit.
     pub fn queue(&mut self, frame: Vec<u8>) {
         self.outbox.push_back(frame);

@@ -67,11 +67,6 @@ impl Feed {
         Record::new(self.source, self.sequence + 1, clock::wall_millis(), event)
     }
 
-    /// Returns the sequence number of the last event.
-    pub const fn sequence(&self) -> u64 {
-        self.sequence
-    }
-
     #[cfg(test)]
     pub(super) fn has_readers(&self) -> bool {
         self.sender.receiver_count() > 0
@@ -277,6 +272,5 @@ mod tests {
         let mut records = feed.subscribe();
         feed.publish(reload());
         assert_eq!(records.next().await.unwrap().unwrap().sequence, 2);
-        assert_eq!(feed.sequence(), 2);
     }
 }

@@ -26,6 +26,14 @@ pub fn with_port(host: &str, port: u16) -> String {
     }
 }
 
+/// Returns the longest start of a text that has at most `limit` bytes.
+pub(crate) fn prefix(text: &str, limit: usize) -> &str {
+    (0..=limit.min(text.len()))
+        .rev()
+        .find_map(|end| text.get(..end))
+        .unwrap_or_default()
+}
+
 /// Returns the TLS mode as written in corosync.conf and on the command line.
 pub const fn tls_word(tls: TlsSupport) -> &'static str {
     match tls {

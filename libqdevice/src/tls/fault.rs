@@ -212,17 +212,13 @@ fn explain_alert(alert: c_int, side: Side, reason: &str) -> TlsFault {
 }
 
 fn of_client(refused: &Refused) -> TlsFault {
-    let Refused {
-        why,
-        name,
-        lifetime: [begin, end],
-    } = refused;
+    let (name, [begin, end]) = (&refused.name, &refused.lifetime);
     let client = format!("the client's certificate ({name})");
     let clock = || {
         let now = Asn1Time::days_from_now(0);
         now.map_or_else(|_| "a different time".to_owned(), |now| now.to_string())
     };
-    let (text, fix) = match why {
+    let (text, fix) = match refused.why {
         Why::Unknown => (
             format!("{client} is not signed by a CA that this arbiter trusts"),
             Some(Fix::Enrol),
@@ -252,12 +248,8 @@ fn of_client(refused: &Refused) -> TlsFault {
 }
 
 fn of_server(refused: &Refused) -> TlsFault {
-    let Refused {
-        why,
-        name,
-        lifetime: [begin, end],
-    } = refused;
-    let (text, fix) = match why {
+    let (name, [begin, end]) = (&refused.name, &refused.lifetime);
+    let (text, fix) = match refused.why {
         Why::Unknown => (
             "is not signed by a CA in this node's database, which was created for a different arbiter"
                 .to_owned(),

@@ -1,8 +1,9 @@
 //! The texts of an event, as a mail needs them.
 
 use crate::events::Record;
-use crate::events::record::{MAX_MAIL_LINE, prefix};
+use crate::events::record::MAX_MAIL_LINE;
 use crate::report::HealthLevel;
+use crate::report::phrases::prefix;
 use serde::{Deserialize, Serialize};
 
 pub(super) const MINUTE: u64 = 60_000;

@@ -1,5 +1,5 @@
 use crate::base::{ClusterName, Facts, NodeId, Repeats};
-use crate::events::prefix;
+use crate::report::phrases::prefix;
 use std::fmt;
 
 /// Structured fields of a log line as text, one for each field of the journal.
