@@ -91,7 +91,7 @@
             mode: "644"
           when: has_apt
 
-        # Without our list, apt would install the C package. A fault in another source is no reason to stop.
+        # Without our list, apt would install the C package. Errors of other sources are ignored.
         - name: Read the lists of packages
           ansible.builtin.shell: |
             apt-get update

@@ -80,7 +80,7 @@ fn dry_run_fails_with_unusable_file() {
 }
 
 #[test]
-fn backup_of_another_ca_is_kept_without_exported_certificates() {
+fn backup_spares_other_ca_without_its_file() {
     let Some(host) = Host::new() else {
         return;
     };

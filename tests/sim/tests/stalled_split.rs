@@ -103,7 +103,7 @@ fn three_decide_like_one_when_replies_are_lost() {
 
 /// Node 1 loses its whole network while arbiter 3 is down, and then only reaches arbiter 1 again.
 #[test]
-fn node_that_reaches_one_arbiter_does_not_block_the_other_half() {
+fn one_reachable_arbiter_blocks_no_other_half() {
     let cut = |server| {
         let (node, up, down) = (0, true, true);
         FaultKind::Only(vec![server], Box::new(FaultKind::Cut { node, up, down }))

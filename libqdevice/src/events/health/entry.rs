@@ -15,7 +15,7 @@ pub(in crate::events) struct Entry {
     occurrence: Occurrence,
     /// How the last event has described the problem. `None` unless it is open.
     announced: Option<Course>,
-    /// Whether hooks and D-Bus have been told that this unstable problem is gone for now.
+    /// Whether hooks and D-Bus have been told that this unstable problem has paused.
     is_paused: bool,
     /// Whether some occurrence since the last all-clear has been a failure.
     has_failed: bool,

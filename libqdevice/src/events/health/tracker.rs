@@ -14,7 +14,7 @@ use std::mem::take;
 #[derive(Debug, Clone)]
 pub(in crate::events) struct Tracker {
     level: HealthLevel,
-    /// The same, but without the [turns](Self::announce_turns) of unstable problems.
+    /// Level of the last announcement other than the [turns](Self::announce_turns) of unstable problems.
     steady_level: HealthLevel,
     /// Ordered by problem.
     entries: Vec<Entry>,

@@ -424,7 +424,7 @@ fn better_level_ends_silence_about_quorum() {
 }
 
 #[test]
-fn hooks_follow_an_unstable_problem_during_its_hold() {
+fn hooks_follow_an_unstable_problem() {
     let mut world = World::healthy();
     for _ in 0..3 {
         world.flap(&[RING], 30, 400);
