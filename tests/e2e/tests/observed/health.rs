@@ -31,6 +31,10 @@ fn split_and_lost_arbiter() {
         "This node is not connected to 127.0.0.11: ",
     );
     let mut arbiter = arbiter(A, "");
+    // The nodes reconnect after random pauses.
+    cluster.until("node 2 has the vote", |this| {
+        this.status(2)["health"]["state"] == "healthy"
+    });
     cluster.shows(1, "healthy", "This node has the vote of 127.0.0.11");
 
     cluster.form(&[&[1], &[2]]);
