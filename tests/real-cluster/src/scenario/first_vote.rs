@@ -10,8 +10,8 @@ use super::{Outcome, Scenario, Stage, only_ours};
 use crate::arbiters::addresses;
 use crate::cluster::{Cluster, EVENT_TIMEOUT, Place, QNETD_NAME};
 use crate::conf::{CLUSTER, Conf, Device, PLACE, QNETD};
-use crate::interrupt;
 use crate::program::{Program, Side};
+use crate::{disk, interrupt};
 use anyhow::{Result, ensure};
 use serde_json::Value;
 use std::time::Duration;
@@ -143,18 +143,18 @@ fn apart_at_c_arbiter(stage: &Stage<'_>) -> Result<Outcome> {
 fn full_disk(stage: &Stage<'_>) -> Result<Outcome> {
     stage.with_cluster(Conf::of_nodes(2, Device::default()), |cluster, _| {
         start_without_device(cluster, " two_node: 1\n")?;
-        let on_first = |command| run_tool(cluster, cluster.node(1)?.host(), command);
-        let fill = "! cat /dev/zero >/var/lib/corosync/ballast";
-        let free = "rm /var/lib/corosync/ballast";
-        on_first("mount -t tmpfs -o size=64k tmpfs /var/lib/corosync")?;
-        on_first(fill)?;
+        let first = cluster.node(1)?.host();
+        disk::mount_small(first)?;
+        // corosync exits if it cannot store the id of a new ring, so that file needs its space before the disk is full.
+        first.succeed("fallocate", &["-l", "8", "/var/lib/corosync/ringid_1"])?;
+        disk::fill(first)?;
         let token = quick_token(cluster, cluster.qnetd_host(), CLUSTER, &QNETD.to_string())?;
         let join = format!("join {token}");
         expect_refusal(cluster, 1, &join, "No space left on device")?;
 
-        on_first(free)?;
+        disk::free(first)?;
         expect_waiting(&on_node(cluster, 1, &join)?, &[2])?;
-        on_first(fill)?;
+        disk::fill(first)?;
         // The command would wait for the vote.
         let join = format!("corosync-qdevice-tool {join} >/dev/null 2>&1 </dev/null &");
         run_tool(cluster, cluster.node(2)?.host(), &join)?;
@@ -163,7 +163,7 @@ fn full_disk(stage: &Stage<'_>) -> Result<Outcome> {
                 now["health"]["state"] == "cannot-store"
             })?;
         }
-        on_first(free)?;
+        disk::free(first)?;
         wait_for_agreement(cluster)
     })
 }
