@@ -4,8 +4,9 @@
 //! yet applications only learn of a lost quorum when a ring completes. Without a registered device, votequorum does not wait, so a ring has
 //! a chance to complete. See "A broken link stalls every ring" in docs/design/upstream-defects.md.
 //!
-//! The daemon only does this beside diskless SBD, where the other nodes must not resume before this node knows that it has lost quorum.
-//! Elsewhere it would prolong their wait, because an unregistered node confirms no NACK until one of its rings completes.
+//! A node that still claims quorum only does this beside diskless SBD. Elsewhere it would prolong the wait of the other nodes, because an
+//! unregistered node confirms no NACK until it has lost quorum. After that loss, unregistering shortens their wait: each of their rings
+//! needs a new confirmation, which a registered node cannot give while votequorum rejects its polls.
 //!
 //! Unregistering has the same effect as a withdrawal, so this module can never cause a vote to be cast.
 
@@ -96,10 +97,15 @@ impl RingProgress {
         self.device == Device::Unregistered
     }
 
+    /// Whether applications believe that this node has quorum.
+    pub(super) fn is_quorate(&self) -> bool {
+        self.quorate == Quorate::Yes
+    }
+
     /// Decides how to perform a poll. If the device is unregistered, it is only registered again once the ring is complete. Registering earlier
     /// can crash corosync on a peer.
     pub(super) fn step_for(&self, poll: Poll) -> Step {
-        let is_quorate = self.quorate == Quorate::Yes;
+        let is_quorate = self.is_quorate();
         if !self.is_unregistered() {
             Step::Poll
         } else if self.is_complete && (poll.vote || is_quorate || self.members > 1) {

@@ -237,7 +237,7 @@ impl VotequorumClient {
         }
     }
 
-    /// Handles stalled rings by unregistering the device, if that is harmless and sbd needs it. Returns the poll result to report to the node.
+    /// Handles stalled rings by unregistering the device, if that is harmless and helps the other nodes. Returns the poll result to report to the node.
     fn on_stall(&mut self, poll: Poll, result: Result<(), CsError>) -> Result<(), CsError> {
         let is_excluded = may_unregister(&self.connected()?.info(NodeId(0))?, poll);
         // After an accepted poll, a ring of several nodes may only be waiting for a dead daemon.
@@ -249,7 +249,7 @@ impl VotequorumClient {
             );
             self.report(Event::RingStalled);
         }
-        if !is_excluded || !sbd::runs_without_disk() {
+        if !is_excluded || self.progress.is_quorate() && !sbd::runs_without_disk() {
             return result;
         }
         self.unregister()?;

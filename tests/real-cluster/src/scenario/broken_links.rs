@@ -2,10 +2,10 @@
 //!
 //! corosync then forms one short-lived ring after another, and chance decides which of them complete.
 
-use super::partitions::split;
+use super::partitions::{split, wait_for_no_quorum, wait_for_service};
 use super::{Outcome, Scenario, Stage, only_ours};
 use crate::clock::Moment;
-use crate::cluster::{Cluster, EVENT_TIMEOUT};
+use crate::cluster::{Cluster, EVENT_TIMEOUT, Place};
 use crate::conf::{Conf, Device, Transport};
 use crate::interrupt;
 use crate::messages::{PROXMOX_WATCHDOG, Senders};
@@ -22,6 +22,12 @@ pub(super) fn scenarios() -> Vec<Scenario> {
             "broken-link-eight",
             "default times: two of eight nodes lose each other; the majority delivers messages before Proxmox VE would reset it",
             only_ours(majority_resumes),
+        )
+        .by_name_only(),
+        Scenario::new(
+            "broken-link-returning",
+            "default times, lms: an isolated node gets only one of its two links back; the other two keep delivering messages",
+            only_ours(inquorate_node_returns),
         )
         .by_name_only(),
         Scenario::new(
@@ -150,6 +156,28 @@ fn majority_resumes(stage: &Stage<'_>) -> Result<Outcome> {
         ensure!(
             pause < PROXMOX_WATCHDOG,
             "Proxmox VE would have reset the majority"
+        );
+        Ok(())
+    })
+}
+
+fn inquorate_node_returns(stage: &Stage<'_>) -> Result<Outcome> {
+    let mut conf = Conf::with_default_times(3);
+    (conf.transport, conf.device.algorithm) = (Transport::Knet, Algorithm::Lms);
+    stage.with_cluster(conf, |cluster, outcome| {
+        cluster.watch_rarely()?;
+        cluster.boot()?;
+        let senders = Senders::start(cluster)?;
+        split(cluster, &[2], &[1, 3])?;
+        wait_for_no_quorum(cluster, &[2])?;
+        wait_for_service(cluster, &[1, 3])?;
+        let returned = cluster.join(&[Place::Node(2)], &[Place::Node(1)])?;
+        interrupt::pause(PROXMOX_WATCHDOG * 2)?;
+        let pause = senders.longest_pause_of_majority(cluster, returned)?;
+        outcome.add("longest pause", pause);
+        ensure!(
+            pause < PROXMOX_WATCHDOG / 2,
+            "the majority delivered nothing for {pause:?}"
         );
         Ok(())
     })
