@@ -4,7 +4,7 @@
 //! the nodes are split and whatever change is unfinished. At the end, the nodes must agree on the last list.
 
 use super::random_faults::{
-    cause_fault, millis, restart_ended_qdevices, running_nodes, split, with_random_faults,
+    Rings, cause_fault, millis, restart_ended_qdevices, running_nodes, split, with_random_faults,
 };
 use super::{Outcome, Scenario, Stage};
 use crate::arbiters::{Arbiters, addresses, socket, wait_for_client};
@@ -77,7 +77,7 @@ fn arbiters_change(stage: &Stage<'_>) -> Result<Outcome> {
                 0..=5 => list.load_somewhere(cluster, &mut rng)?,
                 6 => start_or_kill_node(cluster, &mut rng)?,
                 7 => longest = longest.max(time_to_service(cluster, &mut rng)?),
-                _ => cause_fault(cluster, &mut arbiters, &mut rng)?,
+                _ => cause_fault_that_allows_reloads(cluster, &mut arbiters, &mut rng)?,
             }
             interrupt::pause(millis(&mut rng, 50, 2_000))?;
             restart_ended_qdevices(cluster)?;
@@ -97,6 +97,20 @@ fn arbiters_change(stage: &Stage<'_>) -> Result<Outcome> {
         println!("arbiters-change: {} changes", list.changes);
         Ok(())
     })
+}
+
+/// Causes a fault. A broken link is soon repaired, because a node cannot reload its file until one of its rings completes.
+fn cause_fault_that_allows_reloads(
+    cluster: &mut Cluster,
+    arbiters: &mut Arbiters,
+    rng: &mut SplitMix64,
+) -> Result<()> {
+    if cause_fault(cluster, arbiters, rng)? == Rings::MayStall {
+        interrupt::pause(millis(rng, 50, 4_000))?;
+        cluster.note("network repaired");
+        cluster.heal()?;
+    }
+    Ok(())
 }
 
 /// Duration in a run of all scenarios.

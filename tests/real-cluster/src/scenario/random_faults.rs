@@ -109,12 +109,20 @@ impl RandomRun {
     }
 }
 
+/// The effect of a fault on corosync's rings.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Rings {
+    Complete,
+    /// A link between two nodes is broken, so the rings may stall until it is repaired.
+    MayStall,
+}
+
 /// Causes one fault on the nodes that run, between them, or on the arbiters.
 pub(super) fn cause_fault(
     cluster: &mut Cluster,
     arbiters: &mut Arbiters,
     rng: &mut SplitMix64,
-) -> Result<()> {
+) -> Result<Rings> {
     let running = running_nodes(cluster);
     let id = running[rng.below(u32::try_from(running.len())?) as usize];
     let index = rng.below(u32::try_from(arbiters.count())?) as usize;
@@ -129,7 +137,8 @@ pub(super) fn cause_fault(
     };
     if let Some((failure, length)) = failure {
         cluster.note(format!("arbiter {index}: {failure:?} for {length:?}"));
-        return arbiters.fail(cluster, index, failure, length);
+        arbiters.fail(cluster, index, failure, length)?;
+        return Ok(Rings::Complete);
     }
     match kind {
         0..=2 => _ = split(cluster, rng)?,
@@ -158,7 +167,10 @@ pub(super) fn cause_fault(
             cluster.node(id)?.qdevice()?.resume()?;
         }
         15..=17 => cut_one_way(cluster, arbiters, (id, index), rng)?,
-        18 | 19 => cut_some_links(cluster, id, rng)?,
+        18 | 19 => {
+            cut_some_links(cluster, id, rng)?;
+            return Ok(Rings::MayStall);
+        }
         20 | 21 => split_with_arbiters(cluster, arbiters, rng)?,
         _ => {
             let length = millis(rng, 1, 5_000);
@@ -167,7 +179,7 @@ pub(super) fn cause_fault(
             cluster.restart_qdevice(id, length)?;
         }
     }
-    Ok(())
+    Ok(Rings::Complete)
 }
 
 /// Drops packets in one direction, between a node and the other nodes, an arbiter, or all of them.
