@@ -74,7 +74,7 @@ pub(super) fn scenarios() -> Vec<Scenario> {
         .by_name_only(),
         scenario(
             "alarms-slow-flapping",
-            "the link of node 1 to the arbiter is down for 25 s, then up for 20 s",
+            "the link of node 1 to the arbiter is down for 35 s, then up for 20 s",
             slow_flapping,
         )
         .by_name_only(),
@@ -298,9 +298,9 @@ fn fast_flapping(site: &mut Site<'_>) -> Result<()> {
     site.wait_until_safe()
 }
 
-/// Each outage, and each pause, lasts long enough for a mail of its own.
+/// Each outage, and each pause, lasts long enough for a mail of its own. The arbiter needs 31 s to notice, confirm and group an outage.
 fn slow_flapping(site: &mut Site<'_>) -> Result<()> {
-    flap(site, 6, 25, 20)?;
+    flap(site, 6, 35, 20)?;
     let [own, other] =
         [NO_ARBITER, APART].map(|alarm| [alarm, CLEAR, alarm, &[UNSTABLE], CLEAR].concat());
     site.expect_mails(270, [&own, &other, &other])

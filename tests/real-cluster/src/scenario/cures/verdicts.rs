@@ -306,14 +306,15 @@ fn reinstalled_arbiter(stage: &Stage<'_>) -> Result<Outcome> {
         let reinstall = "systemctl stop corosync-qnetd && rm -r qnetd/nssdb /var/lib/corosync/state.* \
                          && corosync-qnetd-certutil -i --key-type p256 && systemctl start corosync-qnetd";
         machines.run("server", reinstall)?;
-        let text = says(machines, "n1", &["NO QUORUM"])?;
+        let advice = "If the arbiter was reinstalled";
+        let text = says(machines, "n1", &["NO QUORUM", advice])?;
         ensure!(!text.contains("force-quorum"), "{text}");
         let refused = "corosync-qdevice-tool force-quorum --yes 2>&1 | grep 'is still responding'";
         machines.run("n1", refused)?;
         Reader {
             machines,
             here: "n1",
-            lines: &[Line::Choose("If the arbiter was reinstalled")],
+            lines: &[Line::Choose(advice)],
         }
         .follow(&text)?;
         expect_partitions(machines.0, &[1], &[], &[1])
