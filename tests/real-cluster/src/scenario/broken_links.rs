@@ -161,10 +161,15 @@ fn majority_resumes(stage: &Stage<'_>) -> Result<Outcome> {
     })
 }
 
-fn inquorate_node_returns(stage: &Stage<'_>) -> Result<Outcome> {
+/// Returns a cluster whose majority needs the vote.
+fn three_with_lms() -> Conf {
     let mut conf = Conf::with_default_times(3);
     (conf.transport, conf.device.algorithm) = (Transport::Knet, Algorithm::Lms);
-    stage.with_cluster(conf, |cluster, outcome| {
+    conf
+}
+
+fn inquorate_node_returns(stage: &Stage<'_>) -> Result<Outcome> {
+    stage.with_cluster(three_with_lms(), |cluster, outcome| {
         cluster.watch_rarely()?;
         cluster.boot()?;
         let senders = Senders::start(cluster)?;
@@ -184,9 +189,7 @@ fn inquorate_node_returns(stage: &Stage<'_>) -> Result<Outcome> {
 }
 
 fn status_names_the_link(stage: &Stage<'_>) -> Result<Outcome> {
-    let mut conf = Conf::with_default_times(3);
-    (conf.transport, conf.device.algorithm) = (Transport::Knet, Algorithm::Lms);
-    stage.with_cluster_tolerating(Duration::MAX, conf, |cluster, _| {
+    stage.with_cluster_tolerating(Duration::MAX, three_with_lms(), |cluster, _| {
         cluster.watch_rarely()?;
         cluster.boot()?;
         split(cluster, &[2], &[3])?;
