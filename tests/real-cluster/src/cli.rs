@@ -280,7 +280,7 @@ fn plan(words: &ArgMatches) -> Result<Plan> {
         others: optional_count(words, "others")?,
         random: RandomRun {
             length: minutes.map(|&minutes| Duration::from_secs(60) * minutes),
-            seed: words.get_one("seed").copied(),
+            seed: words.get_one("seed").copied().or(suite.map(Suite::seed)),
         },
         keep: words.get_one("keep").cloned(),
     })

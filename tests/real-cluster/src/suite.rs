@@ -71,6 +71,17 @@ impl Suite {
         }
     }
 
+    /// Returns the seed of the suite's random scenarios. A failure must be repeatable, so only the nightly search draws new ones.
+    #[must_use]
+    pub const fn seed(self) -> u64 {
+        match self {
+            // With this seed, `arbiters-change` breaks a link.
+            Self::Quick | Self::Usual => 14_949_132_806_491_381_209,
+            Self::Mixed => 0,
+            Self::Long => 1_394_363_916,
+        }
+    }
+
     /// Returns the suite of a run.
     ///
     /// `None` for benchmarks, for the C programs alone, for most long scenarios with a C program, and for Pacemaker with mixed programs.

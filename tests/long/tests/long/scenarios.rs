@@ -37,15 +37,14 @@ pub(crate) fn all(arguments: &Arguments) -> Vec<Test> {
 }
 
 fn test(scenario: &str, pairing: Pairing, suite: Suite) -> Test {
-    // The release check uses fixed seeds, and leaves new ones to the searches.
-    let (stage, seed) = match suite {
-        Suite::Quick | Suite::Usual => (Stage::Ci, ""),
-        Suite::Mixed => (Stage::Cluster, "--seed 0"),
-        Suite::Long => (Stage::Cluster, "--seed 1394363916"),
+    let stage = match suite {
+        Suite::Quick | Suite::Usual => Stage::Ci,
+        Suite::Mixed | Suite::Long => Stage::Cluster,
     };
+    let seed = suite.seed();
     let name = format!("{}::{scenario}::{pairing}", suite.name());
     let command = format!(
-        r#"exec "$BUILT/real-cluster" run --exact --scenario {scenario} --pairing {pairing} {seed} --programs "$PROGRAMS" --keep "$TEST_LOGS""#
+        r#"exec "$BUILT/real-cluster" run --exact --scenario {scenario} --pairing {pairing} --seed {seed} --programs "$PROGRAMS" --keep "$TEST_LOGS""#
     );
     Test::new(stage, &name, &command)
 }
