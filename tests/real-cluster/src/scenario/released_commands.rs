@@ -5,7 +5,9 @@ use super::commands::{STOP, heal, start_without_device};
 use super::{Outcome, Scenario, Stage, only_ours};
 use crate::cluster::Cluster;
 use crate::conf::{CLUSTER, Conf, Device, QNETD};
+use crate::interrupt;
 use anyhow::{Result, bail};
+use std::time::Duration;
 
 pub(super) fn scenarios() -> Vec<Scenario> {
     let scenario = |name, about, play: fn(&Stage<'_>) -> Result<Outcome>| {
@@ -92,6 +94,9 @@ fn run_lines(cluster: &Cluster, lines: &str) -> Result<()> {
     };
     let mut token = String::new();
     for step in steps(lines)? {
+        if lines == FORGET && step.command.starts_with("corosync-qdevice-tool remove") {
+            wait_until_monitored(cluster)?;
+        }
         let command = step
             .command
             .replace("CLUSTER", CLUSTER)
@@ -111,6 +116,16 @@ fn run_lines(cluster: &Cluster, lines: &str) -> Result<()> {
         }
     }
     Ok(())
+}
+
+/// The arbiter needs a second to judge a new cluster. If the nodes leave sooner, there is nothing to forget.
+fn wait_until_monitored(cluster: &Cluster) -> Result<()> {
+    let (host, file) = (cluster.qnetd_host(), "/var/lib/corosync/state.health");
+    let (goal, name) = ("the cluster in the health file", format!("\"{CLUSTER}\""));
+    interrupt::until(goal, Duration::from_secs(10), || {
+        let is_stored = host.outside(file)?.exists() && host.read(file)?.contains(&name);
+        Ok(is_stored.then_some(()))
+    })
 }
 
 fn on_each_node(cluster: &Cluster, command: &str) -> Result<()> {

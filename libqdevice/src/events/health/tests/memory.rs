@@ -86,6 +86,23 @@ fn cluster_without_a_level_is_not_missed() {
 }
 
 #[test]
+fn cluster_is_known_after_a_second() {
+    let name = ClusterName::from("K");
+    let event = |kind: EventKind| Event {
+        cluster: Some(name.clone()),
+        ..kind.into()
+    };
+    for (stay, is_known) in [(999, false), (1_000, true)] {
+        let (mut health, end) = (ClusterHealth::default(), Time::from_millis(stay));
+        health.note(Time::default(), &event(APPEARED));
+        health.check_next(end, |_| Some(HEALTHY_CLUSTER.clone()));
+        health.note(end, &event(EventKind::ClusterGone));
+        health.check_next(end, |_| None);
+        assert_eq!(health.forget(&name).is_ok(), is_known, "{stay} ms");
+    }
+}
+
+#[test]
 fn number_and_names_of_lost_clusters_are_limited() {
     let mut health = ClusterHealth::default();
     let (long, binary) = (ClusterName::new([b'z'; 129]), ClusterName::new([b'5', 255]));
