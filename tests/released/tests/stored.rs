@@ -23,9 +23,9 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use test_support::namespaces::{IsolatedTest, empty};
 
-const RELEASES: [&str; 10] = [
+const RELEASES: [&str; 11] = [
     "73f043d", "018da59", "d4d93e5", "a94682bf", "ad34e399", "bb01112e", "a4aa5cca", "45ca95d3",
-    "a67c8df8", "255d37d6",
+    "a67c8df8", "255d37d6", "473d8b96",
 ];
 
 fn path(release: &str, name: &str) -> PathBuf {
