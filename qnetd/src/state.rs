@@ -1,6 +1,5 @@
 //! File that keeps the votes of the nodes from a clean stop until the next start.
 
-use chrono::{DateTime, Utc};
 use libqdevice::base::{StoredFault, Time, check_version, text_version};
 use libqdevice::certs::Database;
 use libqdevice::io::clock;
@@ -182,31 +181,16 @@ fn changed(path: &Path) -> Option<SystemTime> {
     fs::metadata(path).and_then(|found| found.modified()).ok()
 }
 
-/// Whether the file has been neither written, replaced nor renamed since `moment`. A change of its mode or owner does not count.
+/// Whether the file has been neither written nor renamed since `moment`.
 ///
-/// The mtime alone is not enough, because copying a file or extracting it from an archive can preserve it.
+/// This checks ctime rather than mtime, because copying a file or extracting it from an archive can preserve an old mtime.
 fn is_unchanged_since(path: &Path, moment: Time) -> bool {
     let age = i64::try_from(clock::now().since(moment)).unwrap_or(i64::MAX);
     let limit = clock::wall_now().timestamp_millis().saturating_sub(age);
-    let Ok(found) = fs::metadata(path) else {
-        return false;
-    };
-    let seconds = found.ctime().saturating_mul(1000);
-    if seconds.saturating_add(found.ctime_nsec() / 1_000_000) <= limit {
-        return true;
-    }
-    // chmod and chown also update the ctime. A new file has a new birth time, and a rename modifies the parent directory.
-    // An old copy that is written over the file with its times goes unnoticed, as does a standby that was never copied back.
-    let is_old = |time: Option<SystemTime>| {
-        time.is_some_and(|time| DateTime::<Utc>::from(time).timestamp_millis() <= limit)
-    };
-    is_old(found.modified().ok())
-        && is_old(found.created().ok())
-        && is_old(
-            fs::canonicalize(path)
-                .ok()
-                .and_then(|real| changed(real.parent()?)),
-        )
+    fs::metadata(path).is_ok_and(|found| {
+        let seconds = found.ctime().saturating_mul(1000);
+        seconds.saturating_add(found.ctime_nsec() / 1_000_000) <= limit
+    })
 }
 
 /// Loads the [server id](server_id) and the [saved votes](StateFile::take). A value that cannot be read from disk in time is returned as `None`.
@@ -353,28 +337,30 @@ mod tests {
         clippy::disallowed_methods,
         reason = "the times of files lag behind the clock by up to 10 ms"
     )]
-    fn chmod_keeps_state_but_a_copy_does_not() {
+    fn any_change_of_the_database_discards_state() {
         for (command, is_kept) in [
-            ("chmod -R u+r nssdb && chown -R $(id -u) nssdb", true),
+            ("cat nssdb/cert9.db", true),
+            ("cp -a ../copy/. nssdb", false),
             ("echo more >>nssdb/cert9.db", false),
             ("mv nssdb moved && mv moved nssdb", false),
             ("tar -cf ../backup nssdb && tar -xf ../backup", false),
+            // This leaves the same traces as the copy above.
+            ("chmod -R u+r nssdb", false),
         ] {
             let dir = Dir::new();
             let home = dir.0.path().join("qnetd");
+            let run = |command: &str| {
+                let mut shell = std::process::Command::new("sh");
+                let status = shell.args(["-c", command]).current_dir(&home).status();
+                assert!(status.unwrap().success(), "{command}");
+            };
             fs::create_dir_all(home.join("nssdb")).unwrap();
-            dir.write("qnetd/nssdb/cert9.db", "");
-            dir.write("qnetd/nssdb/key4.db", "");
-            if fs::metadata(&home).unwrap().created().is_err() {
-                return test_support::skip::because("the file system has no birth times");
-            }
+            run("touch nssdb/cert9.db nssdb/key4.db && cp -a nssdb ../copy");
             let file = StateFile::new(&dir.settings(), Some(home.join("nssdb"))).unwrap();
             thread::sleep(Duration::from_millis(20));
             file.save(&memory(boot_id().unwrap()));
             thread::sleep(Duration::from_millis(20));
-            let mut shell = std::process::Command::new("sh");
-            let status = shell.args(["-c", command]).current_dir(home).status();
-            assert!(status.unwrap().success());
+            run(command);
             assert_eq!(file.take(None).is_some(), is_kept, "{command}");
         }
     }
