@@ -117,6 +117,21 @@ until grep -q '"former"' "$stored"; do sleep 0.1; done
 cp "$stored" "$folder/agreement-taken-over.json"
 stop_all
 
+# Node 2 drops out until both daemons call the problem unstable.
+rm -f "$work"/state1.* "$work"/node?/servers.*
+start_arbiter 1
+for number in 1 2; do start_node $number 127.0.0.1 'ring 1/4 sees 1 2'; done
+sleep 30
+for ring in 8 16 24 32 40; do
+    for number in 1 2; do echo "ring $number/$ring sees $number" > "$work/node$number/events"; done
+    sleep 15
+    for number in 1 2; do echo "ring 1/$((ring + 4)) sees 1 2" > "$work/node$number/events"; done
+    sleep 15
+done
+stop_all
+cp "$work/node1/servers.health" "$folder/unstable-servers.health"
+cp "$work/state1.health" "$folder/unstable-state.health"
+
 # Node 1 starts with the first agreement on a real corosync, and adds its addresses.
 mount -t tmpfs tmpfs /dev/shm
 ip link add ring type veth peer name ring-peer

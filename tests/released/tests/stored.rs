@@ -177,6 +177,23 @@ fn assert_mail_is_kept<T: Serialize + DeserializeOwned + PartialEq + Debug>(text
     assert!(mail.subject.contains("node2 is down"), "{}", mail.subject);
 }
 
+#[test]
+fn unstable_problem_stays_open() {
+    fn open_problems<T: Serialize + DeserializeOwned>(name: &str, pointer: &str) -> Value {
+        let stored = StoredAlarms::<T>::from_text(read("473d8b96", name).as_bytes()).unwrap();
+        let rewritten = serde_json::to_value(&stored.problems).unwrap();
+        rewritten.pointer(pointer).unwrap().clone()
+    }
+    assert_eq!(
+        open_problems::<NodeProblems>("unstable-servers.health", "/open/problems"),
+        json(r#"[[{"node-missing":2},"unstable"]]"#)
+    );
+    assert_eq!(
+        open_problems::<KnownClusters>("unstable-state.health", "/others/0/open/problems"),
+        json(r#"[[{"no-vote":2},"unstable"]]"#)
+    );
+}
+
 /// Files with an agreement, and the arbiters that count by each.
 const AGREEMENTS: [(&str, &[&str]); 2] = [
     ("agreement.json", &["127.0.0.1", "127.0.0.2", "127.0.0.3"]),
