@@ -1,7 +1,7 @@
 //! Measures when corosync delivers messages, which is how Proxmox VE judges a node.
 //!
-//! Each write to its cluster file system is a message to a process group, and needs quorum. With HA, the watchdog resets a node whose last
-//! write is a minute old, so a stalled ring is as fatal as a lost quorum.
+//! Each write to its cluster file system is a message to a process group, and needs quorum. With HA, the watchdog resets a node that
+//! cannot write, so a stalled ring is as fatal as a lost quorum.
 
 use crate::clock::Moment;
 use crate::cluster::{Cluster, EVENT_TIMEOUT};
@@ -14,8 +14,9 @@ use corosync_qdevice::corosync::{CsError, Event};
 use std::fs;
 use std::time::Duration;
 
-/// Time without a write after which Proxmox VE resets a node.
-pub const PROXMOX_WATCHDOG: Duration = Duration::from_secs(60);
+/// Time without a write after which Proxmox VE may reset a node. Its watchdog allows 60 s, but HA
+/// renews it only every 10 s.
+pub const PROXMOX_WATCHDOG: Duration = Duration::from_secs(50);
 
 /// Interval at which a node sends its message, or looks for it.
 const PERIOD: Duration = Duration::from_millis(100);

@@ -10,6 +10,9 @@ pub struct Polls {
     last: Option<(Time, bool)>,
     effect: Effect,
     notification_wait: NotificationWait,
+    /// Time of the first withdrawal that votequorum has accepted in the current ring, if that ring
+    /// is subject to [`LONE_RING_WAIT`].
+    withdrawn_alone_at: Option<Time>,
     /// Whether votequorum has included the device's vote in its total since the last poll. This is inferred when votequorum reports quorum for
     /// a partition that would be inquorate without the vote.
     has_counted_vote: bool,
@@ -97,10 +100,24 @@ impl Polls {
         self.notification_wait != NotificationWait::TimedOut
     }
 
-    pub(super) const fn notification_deadline(&self) -> Option<Time> {
+    pub(super) fn notification_deadline(&self) -> Option<Time> {
         match self.notification_wait {
-            NotificationWait::Until(end) => Some(end),
+            NotificationWait::Until(end) => {
+                let lone_end = self.withdrawn_alone_at.map(|at| at.after(LONE_RING_WAIT));
+                Some(lone_end.map_or(end, |lone_end| lone_end.min(end)))
+            }
             NotificationWait::Unlimited | NotificationWait::TimedOut => None,
+        }
+    }
+
+    /// Records a poll, which counts as accepted until its failure is reported.
+    pub(super) fn on_poll(&mut self, now: Time, vote: Vote, local: &Local) {
+        self.record(now, vote);
+        let is_alone = local.membership.forming && local.membership.nodes.len() == 1;
+        if vote == Vote::Nack && is_alone && !local.has_diskless_sbd {
+            self.withdrawn_alone_at.get_or_insert(now);
+        } else {
+            self.withdrawn_alone_at = None;
         }
     }
 
@@ -113,11 +130,13 @@ impl Polls {
 
     pub(super) const fn on_old_ring(&mut self) {
         self.is_rejected = true;
+        self.withdrawn_alone_at = None;
     }
 
     pub(super) fn on_ring(&mut self, now: Time, local: &Local) {
         self.effect = Effect::Outdated;
         self.is_rejected = false;
+        self.withdrawn_alone_at = None;
         if self.notification_wait == NotificationWait::Unlimited {
             let two_thirds = Millis(local.config.sync_timeout.0 / 3 * 2);
             self.notification_wait = NotificationWait::Until(now.after(two_thirds));
@@ -126,6 +145,7 @@ impl Polls {
 
     pub(super) fn on_quorum(&mut self, local: &Local) {
         self.notification_wait = NotificationWait::Unlimited;
+        self.withdrawn_alone_at = None;
         if let (Effect::Outdated, Some((at, _))) = (self.effect, self.last) {
             // The ring has formed without a poll, which means that votequorum has timed out the device and dropped its vote.
             self.record(at, Vote::Nack);
@@ -136,6 +156,7 @@ impl Polls {
     pub(super) const fn on_busy(&mut self, now: Time) {
         let retry_at = Some(now.after(Self::RETRY_DELAY));
         self.effect = Effect::Failed { retry_at };
+        self.withdrawn_alone_at = None;
     }
 
     pub(super) fn expire(&mut self, now: Time) {
@@ -147,3 +168,11 @@ impl Polls {
         }
     }
 }
+
+/// Longest wait for the quorum notification after a withdrawal in a ring of one node.
+///
+/// Such a ring waits for no other daemon, so it completes within milliseconds of the poll unless a
+/// broken link keeps interrupting it. The notification may then never come, and Proxmox VE would
+/// reset the winners while they wait. The limit does not apply beside diskless SBD, which only
+/// resets this node once it has been notified.
+const LONE_RING_WAIT: Millis = Millis(2_000);

@@ -25,6 +25,8 @@ pub struct Local {
     /// Whether the node is reporting that it cannot reach a majority of its servers. This flag is only sent to the servers, and does not affect
     /// polls.
     pub(super) lacks_servers: bool,
+    /// Whether sbd was running without a disk when the current ring began.
+    pub(super) has_diskless_sbd: bool,
 }
 
 /// Summary of the agreement on arbiters, for use by the guard and the links.
@@ -58,6 +60,7 @@ impl Local {
             agreed: None,
             is_joining: false,
             lacks_servers: false,
+            has_diskless_sbd: false,
         }
     }
 

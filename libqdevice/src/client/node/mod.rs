@@ -131,8 +131,9 @@ impl Node {
     /// Records whether sbd is running on this node without a disk. Call this before each [`Corosync::Membership`](super::Corosync::Membership).
     ///
     /// Beside such an sbd, a new ring waits for the servers' decision without a time limit, even if it is quorate without the vote.
+    /// A ring of one node also waits as long as a larger one before it confirms a NACK.
     pub const fn set_diskless_sbd(&mut self, is_running: bool) {
-        self.parts.voter.set_diskless_sbd(is_running);
+        self.shared.local.has_diskless_sbd = is_running;
     }
 
     /// Returns the current configuration, including changes made by reloads. The `host` field contains only the first server.

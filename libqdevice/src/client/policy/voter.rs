@@ -25,7 +25,6 @@ pub(in crate::client) struct Voter {
     /// When a majority first waited for its absent nodes since the vote was last cast. Later rings do not restart that wait, because after
     /// a broken link each of them lasts only a few seconds.
     majority_waits_since: Option<Time>,
-    has_diskless_sbd: bool,
 }
 
 /// Vote that the node wants votequorum to have.
@@ -61,10 +60,6 @@ pub(in crate::client) const fn repeat_poll(turn: &mut Turn<'_>) {
 }
 
 impl Voter {
-    pub(in crate::client) const fn set_diskless_sbd(&mut self, is_running: bool) {
-        self.has_diskless_sbd = is_running;
-    }
-
     pub(in crate::client) fn on_membership(&mut self, turn: &Turn<'_>) {
         let local = turn.local;
         // corosync does not wait for a daemon that has never polled.
@@ -76,7 +71,7 @@ impl Voter {
             None
         } else if local.needs_no_decision() {
             Some(turn.now.after(COMPLETE_RING_WAIT))
-        } else if local.is_surely_quorate() && !self.has_diskless_sbd {
+        } else if local.is_surely_quorate() && !local.has_diskless_sbd {
             // Diskless SBD does not reset an absent node that still claims quorum, so its peers wait for as long as the servers do.
             let since = self.majority_waits_since.get_or_insert(turn.now);
             Some(since.after(majority_wait(&local.config)))
@@ -325,7 +320,7 @@ fn is_last_poll_better(servers: &Servers, turn: &Turn<'_>) -> bool {
 
 /// Returns how long a ring that is quorate without the vote waits for the servers to give up its absent nodes.
 ///
-/// corosync delivers nothing meanwhile, and Proxmox VE resets all nodes if that lasts a minute. The wait therefore only covers the lease
+/// corosync delivers nothing meanwhile, and Proxmox VE resets all nodes if that lasts 50 s. The wait therefore only covers the lease
 /// of a node that fell silent `ring_time` before the ring began. In a large cluster that lease has expired already, but the ring still
 /// allows some time for the absent nodes to return.
 fn majority_wait(config: &ClientConfig) -> Millis {

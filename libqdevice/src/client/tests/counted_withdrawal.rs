@@ -114,6 +114,88 @@ fn stuck_ring_still_waits_for_busy_corosync() {
     assert!(confirms(&mut bench, 2));
 }
 
+/// Returns a quorate node that has just withdrawn its vote in a forming ring without other members.
+fn excluded(has_diskless_sbd: bool) -> Bench {
+    let mut bench = serving(server_with_leases());
+    bench.node.set_diskless_sbd(has_diskless_sbd);
+    bench.membership(NEXT_RING, &[1]);
+    bench.wait_with_server(3_000);
+    bench.receive(vote_info(2, Vote::Nack, NEXT_RING));
+    assert_eq!(bench.last_poll(), Some((bench.time(), false)));
+    bench
+}
+
+fn assert_confirms_after(bench: &mut Bench, seq: u32, millis: u64) {
+    bench.wait_with_server(millis - 1);
+    assert!(!confirms(bench, seq));
+    bench.wait_with_server(1);
+    assert!(confirms(bench, seq));
+}
+
+#[test]
+fn lone_ring_confirms_2_s_after_withdrawal() {
+    assert_confirms_after(&mut excluded(false), 2, 2_000);
+}
+
+#[test]
+fn lone_ring_keeps_waiting_beside_diskless_sbd() {
+    assert_confirms_after(&mut excluded(true), 2, 17_000);
+}
+
+#[test]
+fn repeated_nack_does_not_restart_lone_wait() {
+    let mut bench = excluded(false);
+    bench.wait_with_server(1_500);
+    bench.receive(vote_info(3, Vote::Nack, NEXT_RING));
+    assert_confirms_after(&mut bench, 3, 500);
+}
+
+#[test]
+fn lone_wait_starts_when_busy_corosync_accepts() {
+    let mut bench = excluded(false);
+    for _ in 0..30 {
+        bench.corosync(Corosync::CastFailed(CastFault::TryAgain));
+        bench.wait_with_server(100);
+    }
+    assert_confirms_after(&mut bench, 2, 2_000);
+}
+
+#[test]
+fn rejected_withdrawal_starts_no_lone_wait() {
+    let mut bench = excluded(false);
+    bench.corosync(Corosync::CastFailed(CastFault::OldRing));
+    bench.wait_with_server(3_000);
+    bench.membership(RingId::new(1, 104), &[1]);
+    assert_confirms_after(&mut bench, 2, 2_000);
+}
+
+/// The new member may have no daemon.
+#[test]
+fn larger_ring_ends_lone_wait() {
+    let mut bench = excluded(false);
+    bench.wait_with_server(1_000);
+    bench.membership(RingId::new(1, 104), &[1, 2]);
+    assert_confirms_after(&mut bench, 2, 16_000);
+}
+
+#[test]
+fn lone_wait_ends_with_the_usual_one_at_last() {
+    let mut bench = serving(server_with_leases());
+    bench.membership(NEXT_RING, &[1]);
+    bench.wait_with_server(19_000);
+    bench.receive(vote_info(2, Vote::Nack, NEXT_RING));
+    assert_confirms_after(&mut bench, 2, 1_000);
+}
+
+#[test]
+fn vote_ends_lone_wait() {
+    let mut bench = excluded(false);
+    bench.receive(vote_info(3, Vote::Ack, NEXT_RING));
+    bench.wait_with_server(3_000);
+    bench.receive(vote_info(4, Vote::Nack, NEXT_RING));
+    assert_confirms_after(&mut bench, 4, 2_000);
+}
+
 /// The driver skips the goodbye if the poll before it fails.
 #[test]
 fn goodbye_follows_a_poll_even_without_vote() {

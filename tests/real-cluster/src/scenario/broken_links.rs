@@ -15,6 +15,7 @@ use crate::sbd;
 use anyhow::{Result, ensure};
 use libqdevice::base::Algorithm;
 use std::time::Duration;
+use test_support::corosync::PRIORITY;
 
 pub(super) fn scenarios() -> Vec<Scenario> {
     let mut scenarios = vec![
@@ -34,6 +35,15 @@ pub(super) fn scenarios() -> Vec<Scenario> {
             "broken-link-advice",
             "default times: two of three nodes lose each other; status says that the rings have stalled, and advises no restart",
             only_ours(status_names_the_link),
+        )
+        .by_name_only(),
+        Scenario::new(
+            "benchmark-real-time-link",
+            "as benchmark-link-knet-n2-n3-of3, but with corosync's default priority; run only one at a time",
+            |stage| {
+                let fault = between_two_and_three(3);
+                measure(stage, Transport::Knet, &fault, boot_in_real_time)
+            },
         )
         .by_name_only(),
     ];
@@ -71,13 +81,16 @@ struct Fault {
     peers: Vec<u32>,
 }
 
-/// Returns one link of six and of eight nodes, every link of three and of four, and every node of two sites that loses the other site.
-fn faults() -> Vec<Fault> {
-    let between_two_and_three = |nodes| Fault {
+fn between_two_and_three(nodes: u32) -> Fault {
+    Fault {
         nodes,
         node: 2,
         peers: vec![3],
-    };
+    }
+}
+
+/// Returns one link of six and of eight nodes, every link of three and of four, and every node of two sites that loses the other site.
+fn faults() -> Vec<Fault> {
     let mut faults = Vec::from([6, 8].map(between_two_and_three));
     for nodes in [3, 4] {
         for node in 1..=nodes {
@@ -98,6 +111,13 @@ fn faults() -> Vec<Fault> {
 fn start_without_device(cluster: &mut Cluster) -> Result<()> {
     cluster.configure_without(&cluster.conf().device.to_string())?;
     cluster.start_corosync()
+}
+
+/// Boots with the priority that corosync has on real clusters. Without it, the rings of the
+/// excluded node often end before votequorum announces them, and the arbiter cannot decide.
+fn boot_in_real_time(cluster: &mut Cluster) -> Result<()> {
+    cluster.configure_without(PRIORITY)?;
+    cluster.boot()
 }
 
 /// Duration of a measurement. An event that has not occurred by then is reported with this time.
