@@ -9,10 +9,8 @@
 //! 2. The guard withdraws the vote as soon as too few grants remain, and again if a delayed corosync message restores the vote.
 //! 3. While a new ring is forming, the guard gives up the previous ring's quorum as soon as too few servers are waiting.
 //! 4. The guard releases a grant only after votequorum has accepted the withdrawal. If the node's quorum depended on that grant, the confirmation of
-//!    a NACK also waits for the quorum notification, except with a C server or after two thirds of `sync_timeout`. In a ring of one node without
-//!    diskless SBD, that wait ends 2 s after votequorum has accepted the withdrawal. Two host names
-//!    may lead to the same server, so the guard also delays a release that could end another link's
-//!    grant.
+//!    a NACK also waits for the quorum notification, except with a C server or if the ring [fails to form](Polls) in time. Two host names may lead
+//!    to the same server, so the guard also delays a release that could end another link's grant.
 //!
 //! A vote needs no lease if the node has a [`Proof`], or if an administrator has [forced](Guard::force) it.
 //!
