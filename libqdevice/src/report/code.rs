@@ -33,6 +33,8 @@ words! {
         PacemakerStopped = "pacemaker-stopped";
         /// Pacemaker is configured not to stop services in a partition without quorum.
         QuorumIgnored = "quorum-ignored";
+        /// Diskless SBD needs no-quorum-policy=suicide, or a service can run twice.
+        SbdPolicy = "sbd-policy";
         /// All nodes in the half that would win a split are in standby.
         StandbyWins = "standby-wins";
         /// A value in corosync.conf will not take effect until corosync is restarted.

@@ -3,20 +3,23 @@
 use super::harm::NO_FENCING;
 use super::rows;
 use super::situation::Situation;
-use crate::site::{Pacemaker, PacemakerSettings, QuorumPolicy};
+use crate::site::{Pacemaker, PacemakerSettings, QuorumPolicy, Sbd, Votequorum};
 use libqdevice::base::NodeId;
 use libqdevice::report::Code;
 use libqdevice::report::checks::Finding;
-use libqdevice::report::fix::by_hand;
-use tool_common::doctor::with_fix;
+use libqdevice::report::fix::{Fix, by_hand};
+use std::path::Path;
+use tool_common::doctor::{qdevice_socket, with_fix};
 use tool_common::{deadline, words};
 
 pub(super) fn check(situation: &Situation) -> Vec<Finding> {
     match &situation.machine.pacemaker {
-        Ok(Pacemaker::Running(settings)) if situation.nodes().len() > 1 => check_policy(settings)
-            .into_iter()
-            .chain(check_standby(situation, settings))
-            .collect(),
+        Ok(Pacemaker::Running(settings)) if situation.nodes().len() > 1 => {
+            let policy = check_policy(situation, settings);
+            let policy = policy.or_else(|| check_sbd_policy(situation, settings));
+            let standby = check_standby(situation, settings);
+            policy.into_iter().chain(standby).collect()
+        }
         Ok(Pacemaker::Unused | Pacemaker::Running(_)) => Vec::new(),
         Ok(Pacemaker::Stopped) | Err(_) if situation.corosync().is_none() => Vec::new(),
         Ok(Pacemaker::Stopped) => vec![Finding::warning(
@@ -35,23 +38,34 @@ pub(super) fn check(situation: &Situation) -> Vec<Finding> {
 }
 
 /// Asks Pacemaker, and describes each of its settings that defeats the vote.
-pub(crate) fn what_defeats_vote() -> Vec<String> {
+pub(crate) fn what_defeats_vote(socket: &Path, votequorum: Votequorum) -> Vec<String> {
     let Ok(Pacemaker::Running(settings)) = deadline::within(deadline::DOCTOR, Pacemaker::look)
     else {
         return Vec::new();
     };
-    match check_policy(&settings) {
-        Some(finding) => vec![format!(
-            "The vote does not prevent split brain yet. {}",
-            with_fix(&finding)
-        )],
-        None => Vec::from_iter((!settings.has_fencing).then(|| NO_FENCING.to_owned())),
-    }
+    let Some(text) = harm_of_policy(&settings) else {
+        return Vec::from_iter((!settings.has_fencing).then(|| NO_FENCING.to_owned()));
+    };
+    let situation = deadline::within(deadline::DOCTOR, || Situation::look(&qdevice_socket(socket), votequorum));
+    let finding = Finding::warning(Code::QuorumIgnored, text, set_policy(&situation, &settings));
+    vec![format!(
+        "The vote does not prevent split brain yet. {}",
+        with_fix(&finding)
+    )]
 }
 
-fn check_policy(settings: &PacemakerSettings) -> Option<Finding> {
-    let text = match (settings.policy, settings.has_fencing) {
-        (QuorumPolicy::Stop, _) | (QuorumPolicy::Freeze, true) => return None,
+fn check_policy(situation: &Situation, settings: &PacemakerSettings) -> Option<Finding> {
+    Some(Finding::warning(
+        Code::QuorumIgnored,
+        harm_of_policy(settings)?,
+        set_policy(situation, settings),
+    ))
+}
+
+/// Describes a policy with which a partition without quorum does harm.
+fn harm_of_policy(settings: &PacemakerSettings) -> Option<&'static str> {
+    Some(match (settings.policy, settings.has_fencing) {
+        (QuorumPolicy::Stop | QuorumPolicy::Fence, _) | (QuorumPolicy::Freeze, true) => return None,
         (QuorumPolicy::Ignore, true) => {
             "Pacemaker has no-quorum-policy=ignore, so after a split, the half without quorum can fence the other one"
         }
@@ -61,12 +75,41 @@ fn check_policy(settings: &PacemakerSettings) -> Option<Finding> {
         (QuorumPolicy::Freeze, false) => {
             "Pacemaker has no-quorum-policy=freeze and no fencing, so after a split, both halves can run the same service"
         }
+    })
+}
+
+fn check_sbd_policy(situation: &Situation, settings: &PacemakerSettings) -> Option<Finding> {
+    let is_missing = needs_self_fencing(situation, settings) && settings.policy != QuorumPolicy::Fence;
+    is_missing.then(|| {
+        Finding::warning(
+            Code::SbdPolicy,
+            "Pacemaker relies on diskless SBD without no-quorum-policy=suicide, so one broken link \
+             between nodes can make a service run twice",
+            set_policy(situation, settings),
+        )
+    })
+}
+
+/// Whether the majority could wrongly assume that a node with stalled rings has reset itself.
+///
+/// Only with `suicide` does Pacemaker reset a node without first sending messages to itself. The
+/// rings only stall if a third node reaches both ends of the broken link.
+fn needs_self_fencing(situation: &Situation, settings: &PacemakerSettings) -> bool {
+    settings.has_fencing
+        && settings.has_watchdog_timeout
+        && situation.site.sbd.as_ref().is_some_and(Sbd::is_diskless)
+        && situation.nodes().len() >= 3
+}
+
+/// Returns the fix that sets the right policy for this cluster.
+fn set_policy(situation: &Situation, settings: &PacemakerSettings) -> Fix {
+    // Pacemaker 2.1.9 has renamed `suicide` to `fence`, but only the old name works everywhere.
+    let policy = if needs_self_fencing(situation, settings) {
+        "suicide"
+    } else {
+        "stop"
     };
-    Some(Finding::warning(
-        Code::QuorumIgnored,
-        text,
-        by_hand("run crm_attribute --name no-quorum-policy --update stop"),
-    ))
+    by_hand(format!("run crm_attribute --name no-quorum-policy --update {policy}"))
 }
 
 /// Finds a split that only nodes in standby win, while a node that can run the services loses. Heuristics may prevent that.

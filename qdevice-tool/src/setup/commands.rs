@@ -64,7 +64,7 @@ pub(crate) fn join(context: &Context, votequorum: Votequorum, options: &JoinOpti
             ..Join::default()
         });
         procedure::run(context, votequorum, change, wish, token.as_ref())?;
-        for text in crate::doctor::what_defeats_vote() {
+        for text in crate::doctor::what_defeats_vote(&context.socket, votequorum) {
             change.note(&text);
         }
         Ok(())

@@ -24,14 +24,18 @@ pub(crate) enum Pacemaker {
 pub(crate) struct PacemakerSettings {
     pub(crate) policy: QuorumPolicy,
     pub(crate) has_fencing: bool,
+    /// Whether Pacemaker assumes that a lost node has reset itself after a timeout.
+    pub(crate) has_watchdog_timeout: bool,
     pub(crate) standby: BTreeSet<NodeId>,
 }
 
 /// Effect of `no-quorum-policy` on a partition without quorum.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum QuorumPolicy {
-    /// It stops or demotes its resources, or fences itself.
+    /// It stops or demotes its resources.
     Stop,
+    /// It fences itself.
+    Fence,
     /// It keeps the resources that it runs.
     Freeze,
     /// It acts as if it had quorum.
@@ -74,10 +78,15 @@ impl PacemakerSettings {
         let policy = match property(&document, "no-quorum-policy").as_deref() {
             Some("ignore") => QuorumPolicy::Ignore,
             Some("freeze") => QuorumPolicy::Freeze,
+            Some("suicide") => QuorumPolicy::Fence,
+            Some("fence") if knows_policy_fence(&document) => QuorumPolicy::Fence,
+            // Pacemaker replaces an unknown value with its default.
             Some(_) | None => QuorumPolicy::Stop,
         };
         let fencing = property(&document, "fencing-enabled")
             .or_else(|| property(&document, "stonith-enabled"));
+        let watchdog_timeout = property(&document, "fencing-watchdog-timeout")
+            .or_else(|| property(&document, "stonith-watchdog-timeout"));
         // Pacemaker takes the ids of the cluster nodes from corosync.
         let standby = document
             .descendants()
@@ -92,9 +101,21 @@ impl PacemakerSettings {
         Ok(Self {
             policy,
             has_fencing: fencing.is_none_or(|word| is_true(&word)),
+            // The value may have a unit, and a negative one is derived from the timeout of sbd.
+            has_watchdog_timeout: watchdog_timeout
+                .is_some_and(|value| value.contains(|digit| ('1'..='9').contains(&digit))),
             standby,
         })
     }
+}
+
+/// Whether Pacemaker accepts `fence` as the new name of `suicide`, which it does since 2.1.9.
+fn knows_policy_fence(document: &Document<'_>) -> bool {
+    property(document, "dc-version").is_none_or(|version| {
+        let numbers = version.split(|c: char| !c.is_ascii_digit());
+        let numbers = numbers.map_while(|number| number.parse::<u32>().ok());
+        numbers.ge([2, 1, 9])
+    })
 }
 
 /// Returns a property of the cluster. The set that the cluster tools write has precedence.
@@ -141,6 +162,7 @@ mod tests {
         let expected = PacemakerSettings {
             policy: QuorumPolicy::Freeze,
             has_fencing: false,
+            has_watchdog_timeout: false,
             standby: [NodeId(1), NodeId(4)].into(),
         };
         assert_eq!(PacemakerSettings::parse(xml), Ok(expected));
@@ -150,5 +172,39 @@ mod tests {
                 .has_fencing
         );
         assert!(PacemakerSettings::parse("<crm_config>").is_err());
+    }
+
+    fn with_properties(pairs: [(&str, &str); 2]) -> PacemakerSettings {
+        let pairs = pairs.map(|(name, value)| format!("<nvpair name='{name}' value='{value}'/>"));
+        let xml = format!("<cluster_property_set>{}</cluster_property_set>", pairs.concat());
+        PacemakerSettings::parse(&xml).unwrap()
+    }
+
+    #[test]
+    fn policy_fence_needs_a_recent_pacemaker() {
+        for (value, version, policy) in [
+            ("suicide", "2.1.5-a3f44794f94", QuorumPolicy::Fence),
+            ("Suicide", "3.0.2-1", QuorumPolicy::Fence),
+            ("fence", "2.1.8-99.el9-3980678f0", QuorumPolicy::Stop),
+            ("fence", "2.1.9-49aab9983", QuorumPolicy::Fence),
+            ("fence", "2.1.10+20250718.fdf796ebc8", QuorumPolicy::Fence),
+            ("fence", "3.0.0-3.0.0", QuorumPolicy::Fence),
+            ("demote", "3.0.0-3.0.0", QuorumPolicy::Stop),
+        ] {
+            let settings = with_properties([("no-quorum-policy", value), ("dc-version", version)]);
+            assert_eq!(settings.policy, policy, "{value} {version}");
+        }
+    }
+
+    #[test]
+    fn reads_whether_the_watchdog_fences() {
+        for (name, value, expected) in [
+            ("other", "0", true),
+            ("fencing-watchdog-timeout", "0s", false),
+            ("fencing-watchdog-timeout", "-1", true),
+        ] {
+            let settings = with_properties([("stonith-watchdog-timeout", "70s"), (name, value)]);
+            assert_eq!(settings.has_watchdog_timeout, expected, "{name} {value}");
+        }
     }
 }

@@ -111,6 +111,12 @@ impl Sbd {
         let mut watchdogs = self.running.iter().chain([&self.configured]);
         watchdogs.all(|watchdog| watchdog.as_ref().is_ok_and(|it| it.disk.is_some()))
     }
+
+    /// Whether sbd is known to have no disk. A disk that cannot be read is not a sign of that.
+    pub(crate) fn is_diskless(&self) -> bool {
+        let watchdogs = self.running.iter().chain([&self.configured]);
+        watchdogs.flatten().any(|watchdog| watchdog.disk.is_none())
+    }
 }
 
 /// Whether a file, or a symbolic link that leads to it, has changed after another file.

@@ -1,6 +1,7 @@
 //! Runs all checks with files in a temporary directory.
 
 mod reboots;
+mod sbd_policy;
 mod verdicts;
 
 use super::situation::{Machine, Network};

@@ -18,6 +18,7 @@ fn with_pacemaker(mut situation: Situation, policy: QuorumPolicy, standby: &[u32
     situation.machine.pacemaker = Ok(Pacemaker::Running(PacemakerSettings {
         policy,
         has_fencing: false,
+        has_watchdog_timeout: false,
         standby: standby.iter().copied().map(NodeId).collect(),
     }));
     situation

@@ -354,6 +354,7 @@ fn pacemaker_can_defeat_the_vote() {
         situation.machine.pacemaker = Ok(Pacemaker::Running(PacemakerSettings {
             policy,
             has_fencing,
+            has_watchdog_timeout: false,
             standby,
         }));
         let text = status(&situation);

@@ -3,6 +3,7 @@
 //! sbd does not reset a node whose rings are stalled, but a running majority assumes that it has.
 
 use super::broken_links::first_loss;
+use super::cures::{Machines, first_fix, follow_first_fix};
 use super::partitions::split;
 use super::{Outcome, Scenario, Stage, only_ours};
 use crate::clock::Moment;
@@ -12,6 +13,7 @@ use crate::host::Host;
 use crate::pacemaker::service::{Resource, Service};
 use crate::sbd::{self, Sbd};
 use anyhow::{Result, ensure};
+use libqdevice::report::Code;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -38,6 +40,13 @@ pub(super) fn scenarios() -> Vec<Scenario> {
             "the same with the default no-quorum-policy; measures how long the service runs twice",
             Setup::PolicyStop,
         ),
+        Scenario::new(
+            "sbd-policy",
+            "four nodes with diskless sbd have the wrong no-quorum-policy; the doctor's fix corrects it",
+            only_ours(follow_doctor),
+        )
+        .with_pacemaker()
+        .by_name_only(),
     ]
 }
 
@@ -66,7 +75,7 @@ fn break_link(stage: &Stage<'_>, setup: Setup) -> Result<Outcome> {
         let mut service = Service::prepare(cluster, Resource::on(2))?;
         service.cluster().boot()?;
         service.start()?;
-        let _sbd = fence_with_sbd(&mut service, setup)?;
+        let _sbd = fence_with_sbd(&mut service, setup, WATCHDOG)?;
         let cut = split(service.cluster(), &[2], &[3])?;
         if setup == Setup::HiddenSbd {
             service.cluster().votes().excuse_claims(WATCHED * 2);
@@ -85,14 +94,61 @@ fn break_link(stage: &Stage<'_>, setup: Setup) -> Result<Outcome> {
     })
 }
 
+fn follow_doctor(stage: &Stage<'_>) -> Result<Outcome> {
+    stage.with_cluster(Conf::of_nodes(4, Device::default()), |cluster, _| {
+        cluster.watch_rarely()?;
+        sbd::install(cluster)?;
+        Machines::set_up(cluster)?;
+        let mut service = Service::prepare(cluster, Resource::on(2))?;
+        service.start()?;
+        // `join` has left `sync_timeout` at its default, so sbd needs the timeout of the guide.
+        let _sbd = fence_with_sbd(&mut service, Setup::PolicyStop, Duration::from_secs(35))?;
+        let machines = Machines(service.cluster());
+        let run = |command: &str| machines.run("n1", command);
+        let policy = "crm_attribute --name no-quorum-policy";
+
+        // The warning stops neither of these commands.
+        first_fix(machines, "n1", Code::SbdPolicy)?;
+        run("corosync-qdevice-tool wait --safe 8")?;
+        run("corosync-qdevice-tool join")?;
+
+        for (value, code) in [("stop", Code::SbdPolicy), ("ignore", Code::QuorumIgnored)] {
+            run(&format!("{policy} --update {value}"))?;
+            if code == Code::QuorumIgnored {
+                let joined = run("corosync-qdevice-tool join")?;
+                ensure!(joined.contains("--update suicide"), "{joined}");
+            }
+            follow_first_fix(machines, "n1", code, &[])?;
+            let set = run(&format!("{policy} --query --quiet"))?;
+            ensure!(set.trim() == "suicide", "the fix has set {set}");
+        }
+
+        // The doctor accepts the newer name exactly if this Pacemaker does.
+        run(&format!("{policy} --update fence"))?;
+        let complaints = run("crm_verify --live-check -VV 2>&1 || true")?;
+        let is_unknown = complaints.contains("no-quorum-policy");
+        let report = run("corosync-qdevice-tool doctor --json || true")?;
+        ensure!(
+            report.contains("sbd-policy") == is_unknown,
+            "{complaints}{report}"
+        );
+        Ok(())
+    })
+}
+
 /// Starts sbd on every node. Replaces the fence device with the assumption that a lost node resets itself.
-fn fence_with_sbd(service: &mut Service<'_>, setup: Setup) -> Result<Vec<Daemon>> {
-    let (cluster, seconds) = (service.cluster(), WATCHDOG.as_secs());
+fn fence_with_sbd(
+    service: &mut Service<'_>,
+    setup: Setup,
+    watchdog: Duration,
+) -> Result<Vec<Daemon>> {
+    let (cluster, seconds) = (service.cluster(), watchdog.as_secs());
     let mut holders = Vec::new();
     for id in cluster.ids() {
         let host = cluster.node(id)?.host();
-        let settings =
-            format!("echo SBD_WATCHDOG_TIMEOUT={seconds} SBD_PACEMAKER=yes >/etc/default/sbd");
+        let settings = format!(
+            "printf '%s\\n' SBD_WATCHDOG_TIMEOUT={seconds} SBD_PACEMAKER=yes >/etc/default/sbd"
+        );
         host.succeed("sh", &["-c", &settings])?;
         let sbd = Sbd::start(host)?;
         sbd.wait_for_log("Node state: online")?;

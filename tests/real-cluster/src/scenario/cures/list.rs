@@ -16,7 +16,7 @@ pub(super) struct Entry {
 }
 
 #[derive(Debug, Clone, Copy)]
-pub(super) enum Line {
+pub(in crate::scenario) enum Line {
     Break(Shell),
     /// Words of the fix, and what they mean in this situation.
     Hand(&'static str, Shell),
@@ -30,7 +30,7 @@ pub(super) enum Line {
 }
 
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Shell {
+pub(in crate::scenario) struct Shell {
     pub(super) machines: &'static str,
     pub(super) command: &'static str,
 }

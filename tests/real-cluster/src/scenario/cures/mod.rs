@@ -19,6 +19,7 @@ mod verdicts;
 mod watchdog;
 
 pub(super) use machines::Machines;
+pub(super) use status::{cure as follow_first_fix, first_fix};
 
 use super::{Outcome, Scenario, Stage};
 use crate::conf::{Conf, Device};

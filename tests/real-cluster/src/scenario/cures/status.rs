@@ -25,7 +25,11 @@ pub(super) fn says(machines: Machines<'_>, node: &str, words: &[&str]) -> Result
 }
 
 /// Waits until the first finding of the doctor has this code. Returns its fix.
-pub(super) fn first_fix(machines: Machines<'_>, node: &str, code: Code) -> Result<String> {
+pub(in crate::scenario) fn first_fix(
+    machines: Machines<'_>,
+    node: &str,
+    code: Code,
+) -> Result<String> {
     machines.until(node, code.word(), |problems| {
         problems
             .first()
@@ -37,7 +41,12 @@ pub(super) fn first_fix(machines: Machines<'_>, node: &str, code: Code) -> Resul
 }
 
 /// Follows the first fix, after which every node must be content.
-pub(super) fn cure(machines: Machines<'_>, here: &str, code: Code, lines: &[Line]) -> Result<()> {
+pub(in crate::scenario) fn cure(
+    machines: Machines<'_>,
+    here: &str,
+    code: Code,
+    lines: &[Line],
+) -> Result<()> {
     let fix = first_fix(machines, here, code)?;
     Reader {
         machines,

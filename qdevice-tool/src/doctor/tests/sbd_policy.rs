@@ -1,0 +1,89 @@
+//! The value of `no-quorum-policy` that the doctor proposes beside SBD.
+
+use super::*;
+use crate::site::{PacemakerSettings, QuorumPolicy, Unknown, Watchdog};
+use std::collections::BTreeSet;
+
+/// Returns a healthy cluster that Pacemaker fences with diskless SBD.
+fn cluster(nodes: u32, policy: QuorumPolicy) -> Situation {
+    let node = |id| format!("\n node {{\n ring0_addr: 192.0.2.{id}\n nodeid: {id}\n }}");
+    let more: String = (3..=nodes).map(node).collect();
+    let node = Node::new(&conf().replace("nodelist {", &format!("nodelist {{{more}")));
+    node.enable_sbd("SBD_WATCHDOG_TIMEOUT=35");
+    let mut situation = node.running(|view, report| {
+        let flags: &[&str] = &["registered", "alive", "cast-vote"];
+        let members: Vec<_> = (0..nodes).map(|_| (NodeState::Member, flags)).collect();
+        *view = QuorumView::example(&members);
+        for id in 3..=nodes {
+            report.membership.push(NodeId(id));
+            let node = from_value(json!({"id": id, "data_center": 0})).unwrap();
+            report.configured.push(node);
+        }
+    });
+    situation.machine.pacemaker = Ok(Pacemaker::Running(PacemakerSettings {
+        policy,
+        has_fencing: true,
+        has_watchdog_timeout: true,
+        standby: BTreeSet::new(),
+    }));
+    situation
+}
+
+/// Returns the code of each finding that changes the policy, and the value that it sets.
+fn advice(situation: &Situation) -> String {
+    let findings = diagnose(situation).findings;
+    let advice = findings.iter().filter_map(|finding| {
+        let fix = finding.remedy.as_ref()?;
+        let (_, value) = fix.split_once("no-quorum-policy --update ")?;
+        Some(format!("{}: {value}", finding.code.word()))
+    });
+    advice.collect::<Vec<_>>().join(", ")
+}
+
+#[test]
+fn three_nodes_with_diskless_sbd_need_suicide() {
+    for (nodes, policy, expected) in [
+        (2, QuorumPolicy::Stop, ""),
+        (2, QuorumPolicy::Ignore, "quorum-ignored: stop"),
+        (3, QuorumPolicy::Stop, "sbd-policy: suicide"),
+        (4, QuorumPolicy::Freeze, "sbd-policy: suicide"),
+        (3, QuorumPolicy::Ignore, "quorum-ignored: suicide"),
+        (3, QuorumPolicy::Fence, ""),
+    ] {
+        assert_eq!(advice(&cluster(nodes, policy)), expected, "{nodes} {policy:?}");
+    }
+}
+
+#[test]
+fn other_fencing_needs_no_suicide() {
+    let with_disk = Watchdog {
+        seconds: 35,
+        disk: Some("/dev/disk".to_owned()),
+        may_be_newer: false,
+    };
+    for configured in [Ok(with_disk), Err(Unknown("the disk hangs".to_owned()))] {
+        let mut situation = cluster(4, QuorumPolicy::Stop);
+        situation.site.sbd.as_mut().unwrap().configured = configured;
+        assert_eq!(advice(&situation), "");
+        situation.site.sbd = None;
+        assert_eq!(advice(&situation), "");
+    }
+    for (has_fencing, has_watchdog_timeout) in [(false, true), (true, false)] {
+        let mut situation = cluster(4, QuorumPolicy::Stop);
+        situation.machine.pacemaker = Ok(Pacemaker::Running(PacemakerSettings {
+            policy: QuorumPolicy::Stop,
+            has_fencing,
+            has_watchdog_timeout,
+            standby: BTreeSet::new(),
+        }));
+        assert_eq!(advice(&situation), "");
+    }
+}
+
+#[test]
+fn warning_does_not_forbid_a_reboot() {
+    let situation = cluster(4, QuorumPolicy::Stop);
+    let (text, verdict) = (status(&situation), diagnose(&situation).verdict);
+    assert!(text.contains("can make a service run twice"), "{text}");
+    assert_eq!(verdict.can_spare_host, Some(true), "{text}");
+}
