@@ -90,9 +90,6 @@ fn assumptions(forecast: &Forecast) -> String {
     if !forecast.absent.is_empty() {
         text += "This forecast assumes that the missing nodes are down.\n";
     }
-    if forecast.has_proxmox_ha {
-        text += "A node resets itself only if it runs HA guests or the HA manager. Otherwise its guests keep running.\n";
-    }
     text
 }
 
@@ -305,6 +302,7 @@ mod tests {
         );
         let reset = "node 2 stops; node 2 resets itself a minute later; lost HA guests restart after 2 to 3 minutes\n";
         assert!(text.contains(reset), "{text}");
+        assert!(text.ends_with("hosted on a cluster node.\n"), "{text}");
     }
 
     #[test]
