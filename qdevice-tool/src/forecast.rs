@@ -164,9 +164,9 @@ fn effect(names: &NodeNames, forecast: &Forecast, prediction: &Prediction) -> St
     }
     let stopping = &prediction.stop;
     if !stopping.is_empty() {
-        let resets = words::verb(stopping, "resets itself", "reset themselves");
+        let reflexive = words::verb(stopping, "itself", "themselves");
         text = format!(
-            "{text}; {} {resets} a minute later",
+            "{text}; {} may reset {reflexive} after 50 s",
             words::nodes(names, stopping)
         );
     }
@@ -300,7 +300,7 @@ mod tests {
             text.contains("the next failure stops the cluster\n"),
             "{text}"
         );
-        let reset = "node 2 stops; node 2 resets itself a minute later; lost HA guests restart after 2 to 3 minutes\n";
+        let reset = "node 2 stops; node 2 may reset itself after 50 s; lost HA guests restart after 2 to 3 minutes\n";
         assert!(text.contains(reset), "{text}");
         assert!(text.ends_with("hosted on a cluster node.\n"), "{text}");
     }

@@ -23,7 +23,8 @@ pub struct Forecast {
     pub unreachable: Vec<String>,
     /// Single failures and their effects.
     pub predictions: Vec<Prediction>,
-    /// Whether Proxmox VE manages guests with HA. A node with such guests then resets itself after a minute without quorum.
+    /// Whether Proxmox VE manages guests with HA. A node with such guests may then reset itself
+    /// after 50 s without quorum.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_proxmox_ha: bool,
     /// The forecast in English sentences, which may change.
