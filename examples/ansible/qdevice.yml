@@ -21,6 +21,9 @@
 #   - before it replaces a C arbiter, if a connected node still runs the C version, is unreachable or is not in the inventory.
 #     If that arbiter also serves other clusters, upgrade it by hand once all its nodes are upgraded
 #   - after it has replaced a daemon, if the connections that the old one had are not back within about a minute
+#
+# A failure on any host stops the playbook for all hosts. A node that Ansible cannot reach is left
+# out, but then no other node joins, unless you exclude the unreachable one with --limit.
 - name: Find the arbiter
   hosts: cluster
   gather_facts: false
@@ -32,8 +35,16 @@
         groups: qnetd_server
       changed_when: false
 
+    # The later plays would treat an unreachable node as a fatal error.
+    - name: Leave out the unreachable nodes
+      ansible.builtin.raw: "true"
+      check_mode: false
+      changed_when: false
+      failed_when: false
+
 - name: Check the arbiter's name before anything changes
   hosts: cluster
+  any_errors_fatal: true
   gather_facts: false
   tasks:
     - name: Resolve the name on the nodes
@@ -47,6 +58,7 @@
 
 - name: Provide the packages
   hosts: qnetd_server:cluster
+  any_errors_fatal: true
   become: true
   tags: install
   vars: &package_vars
@@ -115,9 +127,9 @@
       changed_when: true
       when: ansible_check_mode and ours.rc != 0
 
-# With "serial", a host that fails ends the whole playbook.
 - name: Install the package on one node at a time
   hosts: cluster
+  any_errors_fatal: true
   become: true
   gather_facts: false
   tags: install
@@ -242,6 +254,7 @@
 
 - name: Install the package on the arbiter host
   hosts: qnetd_server:!cluster
+  any_errors_fatal: true
   become: true
   gather_facts: false
   tags: install
@@ -250,10 +263,14 @@
 
 - name: Set up the device
   hosts: cluster
+  any_errors_fatal: true
   become: true
   gather_facts: false
   vars:
     arbiter_address: "{{ qnetd_address | default(qnetd) }}"
+    unreachable_nodes: >-
+      {{ ansible_play_hosts_all | map('extract', hostvars) | rejectattr('stopped', 'defined')
+         | map(attribute='inventory_hostname') | list }}
   tasks:
     - name: Install the arbiter if --limit has left it out
       ansible.builtin.shell: |
@@ -291,11 +308,18 @@
       check_mode: false
       failed_when: false
       changed_when: planned.rc != 0 or (planned.stdout | from_json).steps | length > 0
-      when: ansible_check_mode
+      when: ansible_check_mode or unreachable_nodes | length > 0
 
     - name: Stop here in check mode, which cannot create a token
       ansible.builtin.meta: end_play
       when: ansible_check_mode
+
+    - name: Refuse to join only some of the nodes
+      ansible.builtin.fail:
+        msg: >-
+          No node was joined, because Ansible cannot reach {{ unreachable_nodes | join(', ') }}.
+          Run the playbook again when all nodes are reachable.
+      when: planned.changed
 
     # If the package has not done so, the command also creates the CA and starts the arbiter.
     - name: Create a token on the arbiter

@@ -215,6 +215,14 @@ playbook_with_files() {
     lan_down
 }
 
+playbook_failures() {
+    say "The playbook when one host fails"
+    dnf_root && up playbook "$roots/dnf-root" || return
+    give "$here/../../examples/ansible/qdevice.yml" "$here/playbook_faults.sh"
+    check "a failure stops all hosts" sh_inside 'cd /root/give && ./playbook_faults.sh qdevice.yml'
+    down
+}
+
 playbook_upgrade() {
     local node_root=$roots/dnf-root server_root=$roots/dnf-root play="$playbook -e qdevice_packages=." commands=0 begin name
     say "The playbook on a cluster with the C version"
@@ -326,4 +334,4 @@ PLAY
 }
 
 small_root &&
-    run_trials beside_other_rust clone_and_playbook_with_dnf playbook_with_files playbook_upgrade guide_ansible guide_template
+    run_trials beside_other_rust clone_and_playbook_with_dnf playbook_with_files playbook_failures playbook_upgrade guide_ansible guide_template
