@@ -32,6 +32,15 @@ pub(crate) enum Standing {
     Distrusted,
 }
 
+impl Standing {
+    const fn is_authority(self) -> bool {
+        match self {
+            Self::TrustedAuthority | Self::Authority => true,
+            Self::EndEntity | Self::Distrusted => false,
+        }
+    }
+}
+
 /// How the trusted CAs were found.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum AnchorSource {
@@ -54,7 +63,7 @@ impl Anchors {
     }
 
     /// Classifies the certificates of a database. `own` is the certificate of the daemon on `side`.
-    pub(super) fn select(
+    pub(crate) fn select(
         stored: &[(Stored, Trust)],
         own: Option<&X509Ref>,
         side: Side,
@@ -146,10 +155,36 @@ impl Anchors {
 
     fn is_delegated(&self, intermediate: &X509Ref) -> bool {
         self.known.iter().any(|(issuer, standing)| {
-            matches!(standing, Standing::TrustedAuthority | Standing::Authority)
+            standing.is_authority()
                 && issuer.pathlen() != Some(0)
                 && issued_by(intermediate, issuer)
         })
+    }
+
+    /// Removes the outdated CAs that another CA has issued, and those that depend on them.
+    ///
+    /// `None` if there are no such CAs. A peer can still send them, or a renewed copy.
+    #[cfg(feature = "tls")]
+    pub(crate) fn without_intermediates(&self, is_outdated: fn(&X509Ref) -> bool) -> Option<Self> {
+        let is_intermediate = |one: &X509Ref| !issued_by(one, one) && self.is_delegated(one);
+        let is_removed = |(one, standing): &(X509, Standing)| {
+            standing.is_authority() && is_outdated(one) && is_intermediate(one)
+        };
+        if !self.known.iter().any(is_removed) {
+            return None;
+        }
+        let mut current = self.clone();
+        current.known.clear();
+        let mut dependent = Vec::new();
+        for (one, standing) in self.known.iter().filter(|entry| !is_removed(entry)) {
+            if *standing == Standing::Authority && is_intermediate(one) {
+                dependent.push(one.clone());
+            } else {
+                current.known.push((one.clone(), *standing));
+            }
+        }
+        current.add_intermediates(dependent);
+        Some(current)
     }
 
     /// Returns the certificates that are trusted, directly or through another one.

@@ -1,7 +1,7 @@
-use super::context::context;
+use super::context::{context, store_of};
 use super::fault::TlsFault;
 use super::lifetime::Lifetime;
-use super::peer_check::{Dates, PeerCheck};
+use super::peer_check::{Dates, PeerCheck, is_misdated};
 use super::transport::{Encrypted, PrefixedStream, Transport};
 use crate::base::Fingerprint;
 use crate::certs::{
@@ -88,6 +88,11 @@ impl Acceptor {
         match self.ask {
             ClientCertificate::NotAsked => ssl.set_verify(SslVerifyMode::NONE),
             ClientCertificate::Required => {
+                // OpenSSL would prefer our outdated copy of a CA to the renewed one of the client.
+                if let Some(current) = self.anchors.without_intermediates(is_misdated) {
+                    let store = store_of(&current).map_err(internal)?;
+                    ssl.set_verify_cert_store(store).map_err(internal)?;
+                }
                 let (check, denied) = (check.clone(), Arc::clone(&self.denied));
                 let mode = SslVerifyMode::PEER | SslVerifyMode::FAIL_IF_NO_PEER_CERT;
                 ssl.set_verify_callback(mode, move |passed, store| {

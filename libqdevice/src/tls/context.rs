@@ -3,7 +3,7 @@ use openssl::error::ErrorStack;
 use openssl::ssl::{
     SslContextBuilder, SslMethod, SslMode, SslOptions, SslSessionCacheMode, SslVersion,
 };
-use openssl::x509::store::X509StoreBuilder;
+use openssl::x509::store::{X509Store, X509StoreBuilder};
 use openssl::x509::verify::X509VerifyFlags;
 
 /// Creates the OpenSSL context for either side.
@@ -18,7 +18,8 @@ pub(super) fn context(
     let mut context =
         SslContextBuilder::new(method).map_err(CertError::openssl("starting OpenSSL"))?;
     set_behaviour(&mut context).map_err(CertError::openssl("configuring TLS"))?;
-    trust(&mut context, anchors).map_err(CertError::openssl("loading the CA for TLS"))?;
+    let store = store_of(anchors).map_err(CertError::openssl("loading the CA for TLS"))?;
+    context.set_cert_store(store);
     if let Some(own) = own {
         context
             .set_certificate(&own.certificate)
@@ -52,8 +53,8 @@ fn set_behaviour(context: &mut SslContextBuilder) -> Result<(), ErrorStack> {
     Ok(())
 }
 
-/// Trusts the CAs in the database, whether they are self-signed or not.
-fn trust(context: &mut SslContextBuilder, anchors: &Anchors) -> Result<(), ErrorStack> {
+/// Returns a store that trusts the CAs in the database, whether they are self-signed or not.
+pub(super) fn store_of(anchors: &Anchors) -> Result<X509Store, ErrorStack> {
     let mut store = X509StoreBuilder::new()?;
     // The flag ends a chain at the first CA of the database, and so skips the constraints of those above it.
     if anchors.has_intermediate_anchor() {
@@ -62,8 +63,7 @@ fn trust(context: &mut SslContextBuilder, anchors: &Anchors) -> Result<(), Error
     for anchor in anchors.iter() {
         store.add_cert(anchor.clone())?;
     }
-    context.set_cert_store(store.build());
-    Ok(())
+    Ok(store.build())
 }
 
 /// Sends the intermediate CAs along with our certificate, because the peer may only have the root.

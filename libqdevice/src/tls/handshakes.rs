@@ -70,7 +70,7 @@ async fn connection() -> (TcpStream, TcpStream) {
 }
 
 /// Performs a handshake. Returns the results of both sides.
-async fn handshake(acceptor: &Acceptor, connector: &Connector) -> (Accepted, Connected) {
+pub(super) async fn handshake(acceptor: &Acceptor, connector: &Connector) -> (Accepted, Connected) {
     let (near, far) = connection().await;
     tokio::join!(
         acceptor.accept(Transport::Plain(far), Vec::new()),

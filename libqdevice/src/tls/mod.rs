@@ -7,6 +7,8 @@
 //! old certificates.
 
 mod acceptor;
+#[cfg(test)]
+mod chains;
 mod connector;
 mod context;
 mod fault;

@@ -206,6 +206,12 @@ pub(super) fn shown_name(certificate: &X509Ref) -> String {
     crate::certs::shown_name(certificate.subject_name())
 }
 
+/// Whether [`Dates::Required`] rejects a certificate now.
+pub(super) fn is_misdated(certificate: &X509Ref) -> bool {
+    let has_expired = Asn1Time::days_from_now(0).is_ok_and(|now| certificate.not_after() <= &*now);
+    has_expired || !begins_within_a_day(certificate)
+}
+
 fn begins_within_a_day(certificate: &X509Ref) -> bool {
     let tomorrow = Asn1Time::days_from_now(1);
     tomorrow.is_ok_and(|tomorrow| certificate.not_before() <= &*tomorrow)

@@ -59,6 +59,17 @@ cluster() {
     issue 'Cluster Cert' CN=c "$@"
 }
 
+# Issues the latest signer again with the same key. NICKNAME.crt is then the new certificate, and
+# NICKNAME.old the previous one.
+renew_signer() {
+    local nickname=$issuer both
+    mv "$nickname.crt" "$nickname.old"
+    issuer=$root
+    signer "$nickname" -k "$nickname" "$@"
+    both=$(<"$nickname.crt")
+    echo "${both/"$(<"$nickname.old")"/}" >"$nickname.crt"
+}
+
 # Moves the cluster's key to the node, which also gets the root unless $flags is empty.
 node() {
     [ -e 'Cluster Cert.crt' ] || cluster

@@ -1,0 +1,277 @@
+//! Tests of handshakes with CAs that we have not created: who may issue a certificate, which copy
+//! of an intermediate CA is used, and whether a revocation holds.
+
+use super::handshakes::handshake;
+use super::{Acceptor, ClientCertificate, Connector};
+use crate::certs::{
+    AUTHORITY_NICKNAME, AnchorSource, Anchors, Credential, DenyList, Key, KeyKind, SERVER_NAME,
+    Side, Stored, Trust, generate_key,
+};
+use chrono::{TimeDelta, Utc};
+use openssl::asn1::Asn1Time;
+use openssl::bn::BigNum;
+use openssl::hash::MessageDigest;
+use openssl::x509::extension::BasicConstraints;
+use openssl::x509::{X509, X509Name};
+use std::ops::Range;
+use std::time::Duration;
+
+const DAY: i64 = 24 * 60 * 60;
+
+/// Content of a certificate that has not been signed yet.
+struct Draft {
+    name: &'static str,
+    key: Key,
+    constraints: Option<BasicConstraints>,
+    /// Validity in seconds from now.
+    validity: Range<i64>,
+    digest: MessageDigest,
+}
+
+/// Returns the draft of a certificate without extensions.
+fn plain(name: &'static str) -> Draft {
+    Draft {
+        name,
+        key: generate_key(KeyKind::P256).unwrap(),
+        constraints: None,
+        validity: -DAY..9 * DAY,
+        digest: MessageDigest::sha256(),
+    }
+}
+
+/// Returns the draft of a certificate with `CA:FALSE`.
+fn end_entity(name: &'static str) -> Draft {
+    Draft {
+        constraints: Some(BasicConstraints::new()),
+        ..plain(name)
+    }
+}
+
+/// Returns the draft of a certificate with `CA:TRUE`.
+fn authority(name: &'static str) -> Draft {
+    let mut draft = end_entity(name);
+    draft.constraints.as_mut().unwrap().ca();
+    draft
+}
+
+impl Draft {
+    fn with_key(self, key: &Key) -> Self {
+        let key = key.clone();
+        Self { key, ..self }
+    }
+
+    fn valid(self, validity: Range<i64>) -> Self {
+        Self { validity, ..self }
+    }
+
+    fn self_signed(self) -> Credential {
+        self.sign(None)
+    }
+
+    fn below(self, issuer: &Credential) -> Credential {
+        self.sign(Some(issuer))
+    }
+
+    fn sign(self, issuer: Option<&Credential>) -> Credential {
+        let mut name = X509Name::builder().unwrap();
+        name.append_entry_by_text("CN", self.name).unwrap();
+        let name = name.build();
+        let serial = BigNum::from_slice(&crate::certs::random::<8>().unwrap()).unwrap();
+        let time = |seconds| {
+            let moment = Utc::now() + TimeDelta::seconds(seconds);
+            Asn1Time::from_str_x509(&moment.format("%Y%m%d%H%M%SZ").to_string()).unwrap()
+        };
+        let mut builder = X509::builder().unwrap();
+        builder.set_version(2).unwrap();
+        let serial = serial.to_asn1_integer().unwrap();
+        builder.set_serial_number(&serial).unwrap();
+        builder.set_subject_name(&name).unwrap();
+        let issuer_name = issuer.map_or(&*name, |issuer| issuer.certificate.subject_name());
+        builder.set_issuer_name(issuer_name).unwrap();
+        builder.set_pubkey(&self.key).unwrap();
+        builder.set_not_before(&time(self.validity.start)).unwrap();
+        builder.set_not_after(&time(self.validity.end)).unwrap();
+        if let Some(constraints) = self.constraints {
+            let extension = constraints.build().unwrap();
+            builder.append_extension(extension).unwrap();
+        }
+        let signer = issuer.map_or(&self.key, |issuer| &issuer.key);
+        builder.sign(signer, self.digest).unwrap();
+        Credential {
+            certificate: builder.build(),
+            key: self.key,
+        }
+    }
+}
+
+/// Certificates with their trust flags. The nickname of each is its common name.
+type Database<'a> = [(&'a Credential, Trust)];
+
+fn select(database: &Database<'_>, own: &Credential, side: Side) -> (Anchors, AnchorSource) {
+    let stored = |(one, trust): &(&Credential, Trust)| {
+        let certificate = one.certificate.clone();
+        let name = certificate.subject_name().entries().next().unwrap();
+        let nickname = name.data().to_string().unwrap();
+        let stored = Stored {
+            nickname,
+            certificate,
+        };
+        (stored, *trust)
+    };
+    let stored: Vec<_> = database.iter().map(stored).collect();
+    Anchors::select(&stored, Some(&own.certificate), side)
+}
+
+struct Arbiter {
+    own: Credential,
+    acceptor: Acceptor,
+}
+
+impl Arbiter {
+    fn new(database: &Database<'_>) -> Self {
+        Self::with_certificate(plain(SERVER_NAME).self_signed(), database)
+    }
+
+    fn with_certificate(own: Credential, database: &Database<'_>) -> Self {
+        let (anchors, _) = select(database, &own, Side::Server);
+        let ask = ClientCertificate::Required;
+        let acceptor = Acceptor::new(&own, &anchors, DenyList::default(), ask).unwrap();
+        Self { own, acceptor }
+    }
+
+    /// Returns `admitted`, or why a node is rejected that sends these issuers with its certificate.
+    async fn judge(&self, node: &Credential, issuers: &[&Credential]) -> String {
+        let mut database = vec![(&self.own, Trust::Peer)];
+        database.extend(issuers.iter().map(|issuer| (*issuer, Trust::Unstated)));
+        let (anchors, _) = select(&database, node, Side::Node);
+        let connector = Connector::new(Some(node), &anchors, SERVER_NAME).unwrap();
+        let (accepted, _) = handshake(&self.acceptor, &connector).await;
+        accepted.map_or_else(|fault| fault.to_string(), |_| ADMITTED.to_owned())
+    }
+}
+
+const ADMITTED: &str = "admitted";
+const NO_CA: &str = "is not a CA";
+const UNKNOWN: &str = "is not signed by a CA";
+
+#[track_caller]
+fn assert_says(result: &str, words: &str) {
+    assert!(result.contains(words), "\"{words}\" is not in: {result}");
+}
+
+#[tokio::test]
+async fn cluster_certificate_cannot_issue_others() {
+    let root = authority("root").self_signed();
+    for draft in [plain, end_entity] {
+        let cluster = draft("one").below(&root);
+        let other = plain("other").below(&cluster);
+        for trust in [Trust::Unstated, Trust::Peer, Trust::Anchor] {
+            let arbiter = Arbiter::new(&[(&root, Trust::Anchor), (&cluster, trust)]);
+            assert_says(&arbiter.judge(&cluster, &[]).await, ADMITTED);
+            assert_says(&arbiter.judge(&other, &[&cluster]).await, NO_CA);
+        }
+    }
+}
+
+#[tokio::test]
+async fn certificate_of_arbiter_cannot_issue_others() {
+    let root = authority("root").self_signed();
+    let own = authority(SERVER_NAME).below(&root);
+    let node = plain("c").below(&own);
+    let arbiter = Arbiter::new(&[(&root, Trust::Anchor)]);
+    assert_says(&arbiter.judge(&node, &[&own]).await, NO_CA);
+}
+
+#[tokio::test]
+async fn marked_ca_needs_no_extensions_if_it_is_ours() {
+    for (name, is_own_issuer, expected) in [
+        (AUTHORITY_NICKNAME, false, ADMITTED),
+        ("root", true, ADMITTED),
+        ("root", false, NO_CA),
+    ] {
+        let root = plain(name).self_signed();
+        let own = plain(SERVER_NAME).sign(is_own_issuer.then_some(&root));
+        let arbiter = Arbiter::with_certificate(own, &[(&root, Trust::Anchor)]);
+        let node = plain("c").below(&root);
+        assert_says(&arbiter.judge(&node, &[]).await, expected);
+    }
+}
+
+#[tokio::test]
+async fn nickname_replaces_only_missing_trust_flags() {
+    let root = authority(AUTHORITY_NICKNAME).self_signed();
+    let (other, node) = (authority("other").self_signed(), plain("c").below(&root));
+    for (trust, source, expected) in [
+        (Trust::Unstated, AnchorSource::Nickname, ADMITTED),
+        (Trust::Anchor, AnchorSource::Trust, UNKNOWN),
+    ] {
+        let database = [(&root, Trust::Unstated), (&other, trust)];
+        assert_eq!(select(&database, &node, Side::Server).1, source);
+        let arbiter = Arbiter::new(&database);
+        assert_says(&arbiter.judge(&node, &[]).await, expected);
+    }
+}
+
+#[tokio::test]
+async fn stored_intermediate_must_lead_to_a_trusted_ca() {
+    let (root, other) = (
+        authority("root").self_signed(),
+        authority("other").self_signed(),
+    );
+    for (issuer, expected) in [(&root, ADMITTED), (&other, UNKNOWN)] {
+        let sub = authority("sub").below(issuer);
+        let arbiter = Arbiter::new(&[
+            (&root, Trust::Anchor),
+            (&other, Trust::Unstated),
+            (&sub, Trust::Unstated),
+        ]);
+        assert_says(&arbiter.judge(&plain("c").below(&sub), &[]).await, expected);
+    }
+}
+
+#[tokio::test]
+async fn outdated_intermediate_does_not_hide_the_valid_one() {
+    let root = authority("root").self_signed();
+    let valid = authority("sub").below(&root);
+    let lower = authority("lower").below(&valid);
+    let (node, node_of_lower) = (plain("c").below(&valid), plain("c").below(&lower));
+    for validity in [-9 * DAY..-DAY, 2 * DAY..9 * DAY] {
+        let outdated = authority("sub").with_key(&valid.key).valid(validity);
+        let outdated = outdated.below(&root);
+        for trust in [Trust::Unstated, Trust::Anchor] {
+            let arbiter = Arbiter::new(&[
+                (&root, Trust::Anchor),
+                (&outdated, trust),
+                (&lower, Trust::Unstated),
+            ]);
+            assert_says(&arbiter.judge(&node, &[&valid]).await, ADMITTED);
+            let result = arbiter.judge(&node_of_lower, &[&lower, &valid]).await;
+            assert_says(&result, ADMITTED);
+            assert_says(&arbiter.judge(&node, &[&outdated]).await, "clock shows");
+            assert_ne!(arbiter.judge(&node, &[]).await, ADMITTED);
+        }
+        // The node may have the outdated copy instead, or none.
+        let arbiter = Arbiter::new(&[
+            (&root, Trust::Anchor),
+            (&outdated, Trust::Unstated),
+            (&valid, Trust::Unstated),
+            (&lower, Trust::Unstated),
+        ]);
+        assert_says(&arbiter.judge(&node, &[&outdated]).await, ADMITTED);
+        assert_says(&arbiter.judge(&node_of_lower, &[]).await, ADMITTED);
+        // Without its root, the renewed copy is not trusted.
+        let arbiter = Arbiter::new(&[(&outdated, Trust::Anchor)]);
+        assert_says(&arbiter.judge(&node, &[&valid]).await, "clock shows");
+    }
+}
+
+#[tokio::test]
+async fn intermediate_may_expire_while_the_arbiter_runs() {
+    let root = authority("root").self_signed();
+    let old = authority("sub").valid(-DAY..1).below(&root);
+    let renewed = authority("sub").with_key(&old.key).below(&root);
+    let arbiter = Arbiter::new(&[(&root, Trust::Anchor), (&old, Trust::Unstated)]);
+    tokio::time::sleep(Duration::from_secs(2)).await;
+    let node = plain("c").below(&old);
+    assert_says(&arbiter.judge(&node, &[&renewed]).await, ADMITTED);
+}
