@@ -163,7 +163,7 @@ impl Anchors {
 
     /// Removes the outdated CAs that another CA has issued, and those that depend on them.
     ///
-    /// `None` if there are no such CAs. A peer can still send them, or a renewed copy.
+    /// Returns `None` if nothing is removed. A peer can still send a removed CA, or a renewed copy.
     #[cfg(feature = "tls")]
     pub(crate) fn without_intermediates(&self, is_outdated: fn(&X509Ref) -> bool) -> Option<Self> {
         let is_intermediate = |one: &X509Ref| !issued_by(one, one) && self.is_delegated(one);
@@ -227,9 +227,19 @@ impl Anchors {
     #[cfg(feature = "tls")]
     pub(crate) fn standing(&self, certificate: &X509Ref) -> Option<Standing> {
         let mut known = self.known.iter();
-        let found = known.find(|(one, _)| **one == *certificate);
+        // As in NSS, distrust applies to an issuer and a serial number, whatever the signature is.
+        let found = known.find(|(one, standing)| {
+            **one == *certificate
+                || (*standing == Standing::Distrusted && has_same_serial(one, certificate))
+        });
         found.map(|(_, standing)| *standing)
     }
+}
+
+#[cfg(feature = "tls")]
+fn has_same_serial(one: &X509Ref, other: &X509Ref) -> bool {
+    let issuers = one.issuer_name().try_cmp(other.issuer_name());
+    one.serial_number() == other.serial_number() && issuers.is_ok_and(std::cmp::Ordering::is_eq)
 }
 
 /// Returns the issuers of a certificate, beginning with the direct one. Of a renewed CA, it takes the one that expires last.

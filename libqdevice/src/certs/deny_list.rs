@@ -13,6 +13,8 @@ use std::path::Path;
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct DenyList {
     denied: BTreeSet<Fingerprint>,
+    /// The part of `denied` that is only listed as the other form of a certificate.
+    twins: BTreeSet<Fingerprint>,
     /// Numbers of the invalid lines.
     invalid: Vec<usize>,
     /// Number of the first line with bytes that no editor writes. They may have replaced other lines.
@@ -24,11 +26,15 @@ impl DenyList {
     /// Name of the file with the list, in the directory of the server's certificate database.
     pub const FILE: &'static str = "revoked.txt";
 
+    /// Note on the line with the other form of a revoked certificate.
+    pub const TWIN_NOTE: &'static str = "the same with another form of its signature";
+
     /// Parses a list. [`DenyList::fault`] reports invalid lines. All others count.
     #[must_use]
     pub fn parse(text: Vec<u8>) -> Self {
         let text = from_utf16(&text).unwrap_or(text);
-        let (mut denied, mut invalid, mut damaged) = (BTreeSet::new(), Vec::new(), None);
+        let (mut invalid, mut damaged) = (Vec::new(), None);
+        let (mut twins, mut originals) = (BTreeSet::new(), BTreeSet::new());
         // Comments may have any encoding.
         let lines = String::from_utf8_lossy(&text).replace("\r\n", "\n");
         for (index, line) in lines.split(['\n', '\r']).enumerate() {
@@ -43,14 +49,18 @@ impl DenyList {
                 continue;
             }
             match Fingerprint::parse_start(line) {
+                Ok((fingerprint, note)) if note.trim() == Self::TWIN_NOTE => {
+                    twins.insert(fingerprint);
+                }
                 Ok((fingerprint, _)) => {
-                    denied.insert(fingerprint);
+                    originals.insert(fingerprint);
                 }
                 Err(_) => invalid.push(index + 1),
             }
         }
         Self {
-            denied,
+            denied: &originals | &twins,
+            twins: &twins - &originals,
             invalid,
             damaged,
             text,
@@ -86,6 +96,15 @@ impl DenyList {
         self.denied.contains(certificate)
     }
 
+    /// Returns whether the certificate is revoked together with the other form of its signature.
+    ///
+    /// A line with [`Self::TWIN_NOTE`] has no such effect, so that deleting the line before it
+    /// undoes a revocation.
+    #[must_use]
+    pub fn contains_with_twin(&self, certificate: &Fingerprint) -> bool {
+        self.contains(certificate) && !self.twins.contains(certificate)
+    }
+
     /// Returns the fingerprints of all revoked certificates.
     #[must_use]
     pub const fn fingerprints(&self) -> &BTreeSet<Fingerprint> {
@@ -101,6 +120,9 @@ impl DenyList {
     pub fn add(&mut self, certificate: Fingerprint, note: &str) -> bool {
         if !self.denied.insert(certificate) {
             return false;
+        }
+        if note == Self::TWIN_NOTE {
+            self.twins.insert(certificate);
         }
         if self.text.is_empty() {
             self.text.extend(HEAD.as_bytes());

@@ -56,4 +56,6 @@ pub use renewal::{
     Role, enrol_command, new_authority_command, renewal_command, shell_word, with_database,
 };
 pub use request::Request;
-pub use twin::twin_fingerprint;
+#[cfg(feature = "tls")]
+pub(crate) use twin::has_irregular_signature;
+pub use twin::{twin_fingerprint, twin_fingerprint_below};

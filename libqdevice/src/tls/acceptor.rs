@@ -6,6 +6,7 @@ use super::transport::{Encrypted, PrefixedStream, Transport};
 use crate::base::Fingerprint;
 use crate::certs::{
     Anchors, CertError, Credential, DenyList, Role, Side, certified_names, fingerprint,
+    twin_fingerprint_below,
 };
 use openssl::ssl::{Ssl, SslContext, SslMethod, SslVerifyMode};
 use openssl::x509::X509Ref;
@@ -96,8 +97,8 @@ impl Acceptor {
                 let (check, denied) = (check.clone(), Arc::clone(&self.denied));
                 let mode = SslVerifyMode::PEER | SslVerifyMode::FAIL_IF_NO_PEER_CERT;
                 ssl.set_verify_callback(mode, move |passed, store| {
-                    check.on_check(passed, store, Dates::Required, |leaf| {
-                        is_denied(leaf, &denied)
+                    check.on_check(passed, store, Dates::Required, |leaf, issuer| {
+                        is_denied(leaf, issuer, &denied)
                     })
                 });
             }
@@ -119,7 +120,15 @@ impl Acceptor {
     }
 }
 
-/// Whether a certificate is on the deny list. A certificate whose fingerprint cannot be computed counts as denied.
-fn is_denied(leaf: &X509Ref, denied: &DenyList) -> bool {
-    fingerprint(leaf).map_or(true, |leaf| denied.contains(&leaf))
+/// Whether a certificate is on the deny list, in either form of its signature.
+///
+/// A certificate whose fingerprints cannot be computed counts as denied.
+fn is_denied(leaf: &X509Ref, issuer: Option<&X509Ref>, denied: &DenyList) -> bool {
+    let is_listed = || -> Result<bool, CertError> {
+        // Without an issuer, the database trusts exactly this form.
+        let twin = issuer.map_or(Ok(None), |issuer| twin_fingerprint_below(leaf, issuer))?;
+        Ok(denied.contains(&fingerprint(leaf)?)
+            || twin.is_some_and(|twin| denied.contains_with_twin(&twin)))
+    };
+    is_listed().unwrap_or(true)
 }

@@ -5,12 +5,17 @@ use super::handshakes::handshake;
 use super::{Acceptor, ClientCertificate, Connector};
 use crate::certs::{
     AUTHORITY_NICKNAME, AnchorSource, Anchors, Credential, DenyList, Key, KeyKind, SERVER_NAME,
-    Side, Stored, Trust, generate_key,
+    Side, Stored, Trust, fingerprint, generate_key,
 };
 use chrono::{TimeDelta, Utc};
 use openssl::asn1::Asn1Time;
-use openssl::bn::BigNum;
+use openssl::bn::{BigNum, BigNumContext};
+use openssl::ec::{EcGroup, EcKey};
+use openssl::ecdsa::EcdsaSig;
 use openssl::hash::MessageDigest;
+use openssl::nid::Nid;
+use openssl::pkey::{Id, PKey};
+use openssl::pkey_ctx::PkeyCtx;
 use openssl::x509::extension::BasicConstraints;
 use openssl::x509::{X509, X509Name};
 use std::ops::Range;
@@ -139,6 +144,11 @@ impl Arbiter {
         Self { own, acceptor }
     }
 
+    fn deny(&mut self, certificate: &Credential, note: &str) {
+        let line = format!("{} {note}", fingerprint(&certificate.certificate).unwrap());
+        self.acceptor.deny(DenyList::parse(line.into_bytes()));
+    }
+
     /// Returns `admitted`, or why a node is rejected that sends these issuers with its certificate.
     async fn judge(&self, node: &Credential, issuers: &[&Credential]) -> String {
         let mut database = vec![(&self.own, Trust::Peer)];
@@ -153,6 +163,7 @@ impl Arbiter {
 const ADMITTED: &str = "admitted";
 const NO_CA: &str = "is not a CA";
 const UNKNOWN: &str = "is not signed by a CA";
+const REVOKED: &str = "is revoked";
 
 #[track_caller]
 fn assert_says(result: &str, words: &str) {
@@ -230,7 +241,7 @@ async fn stored_intermediate_must_lead_to_a_trusted_ca() {
 }
 
 #[tokio::test]
-async fn outdated_intermediate_does_not_hide_the_valid_one() {
+async fn valid_intermediate_replaces_outdated_one() {
     let root = authority("root").self_signed();
     let valid = authority("sub").below(&root);
     let lower = authority("lower").below(&valid);
@@ -266,7 +277,7 @@ async fn outdated_intermediate_does_not_hide_the_valid_one() {
 }
 
 #[tokio::test]
-async fn intermediate_may_expire_while_the_arbiter_runs() {
+async fn intermediate_may_expire_after_loading() {
     let root = authority("root").self_signed();
     let old = authority("sub").valid(-DAY..1).below(&root);
     let renewed = authority("sub").with_key(&old.key).below(&root);
@@ -274,4 +285,135 @@ async fn intermediate_may_expire_while_the_arbiter_runs() {
     tokio::time::sleep(Duration::from_secs(2)).await;
     let node = plain("c").below(&old);
     assert_says(&arbiter.judge(&node, &[&renewed]).await, ADMITTED);
+}
+
+/// Returns the same certificate with another encoding of its signature.
+fn with_signature(original: &Credential, signature: &[u8]) -> Credential {
+    let element = |tag: u8, content: &[u8]| {
+        let length = u16::try_from(content.len()).unwrap().to_be_bytes();
+        [&[tag, 0x82], &length[..], content].concat()
+    };
+    let der = original.certificate.to_der().unwrap();
+    let head = |length: usize| 2 + usize::from(length > 0x7f) + usize::from(length > 0xff);
+    let old = 1 + original.certificate.signature().len();
+    let start = 2 + usize::from(der[1] & 0x7f);
+    let signed = &der[start..der.len() - old - head(old)];
+    let bits = element(0x03, &[&[0], signature].concat());
+    Credential {
+        certificate: X509::from_der(&element(0x30, &[signed, &bits].concat())).unwrap(),
+        key: original.key.clone(),
+    }
+}
+
+fn twin_of(original: &Credential, curve: Nid) -> Credential {
+    let signature = EcdsaSig::from_der(original.certificate.signature().as_slice()).unwrap();
+    let (group, mut order) = (EcGroup::from_curve_name(curve), BigNum::new().unwrap());
+    let mut context = BigNumContext::new().unwrap();
+    group.unwrap().order(&mut order, &mut context).unwrap();
+    let (r, s) = (signature.r().to_owned().unwrap(), &order - signature.s());
+    let other = EcdsaSig::from_private_components(r, s).unwrap();
+    with_signature(original, &other.to_der().unwrap())
+}
+
+fn key_on(curve: Nid) -> Key {
+    let group = EcGroup::from_curve_name(curve).unwrap();
+    PKey::from_ec_key(EcKey::generate(&group).unwrap()).unwrap()
+}
+
+#[tokio::test]
+async fn revocation_holds_under_every_curve() {
+    let mut faults = Vec::new();
+    for curve in [
+        Nid::X9_62_PRIME256V1,
+        Nid::SECP384R1,
+        Nid::SECP521R1,
+        Nid::SECP256K1,
+        Nid::BRAINPOOL_P256R1,
+    ] {
+        // The curve is that of the direct issuer, which only the node has.
+        let root = authority("root").self_signed();
+        let sub = authority("sub").with_key(&key_on(curve)).below(&root);
+        for digest in [MessageDigest::sha256(), MessageDigest::sha512()] {
+            let node = Draft {
+                digest,
+                ..plain("c")
+            }
+            .below(&sub);
+            let (twin, other) = (twin_of(&node, curve), plain("c").below(&sub));
+            let mut arbiter = Arbiter::new(&[(&root, Trust::Anchor)]);
+            assert_says(&arbiter.judge(&twin, &[&sub]).await, ADMITTED);
+            arbiter.deny(&node, "lost");
+            assert_says(&arbiter.judge(&node, &[&sub]).await, REVOKED);
+            assert_says(&arbiter.judge(&other, &[&sub]).await, ADMITTED);
+            if !arbiter.judge(&twin, &[&sub]).await.contains(REVOKED) {
+                faults.push((curve.short_name().unwrap(), digest.size()));
+            }
+        }
+    }
+    assert_eq!(faults, []);
+}
+
+#[tokio::test]
+async fn revocation_holds_under_other_key_types() {
+    let dsa = PKey::from_dsa(openssl::dsa::Dsa::generate(2048).unwrap()).unwrap();
+    for (key, digest) in [
+        (PKey::generate_ed25519().unwrap(), MessageDigest::null()),
+        (dsa, MessageDigest::sha256()),
+    ] {
+        let with_digest = |draft| Draft { digest, ..draft };
+        let root = with_digest(authority("root")).with_key(&key).self_signed();
+        let node = with_digest(plain("c")).below(&root);
+        let mut arbiter = Arbiter::new(&[(&root, Trust::Anchor)]);
+        assert_says(&arbiter.judge(&node, &[]).await, ADMITTED);
+        arbiter.deny(&node, "lost");
+        assert_says(&arbiter.judge(&node, &[]).await, REVOKED);
+    }
+}
+
+#[tokio::test]
+async fn rsa_signature_must_be_as_long_as_the_key() {
+    for kind in [Id::RSA, Id::RSA_PSS] {
+        let mut context = PkeyCtx::new_id(kind).unwrap();
+        context.keygen_init().unwrap();
+        let key = context.keygen().unwrap();
+        let root = authority("root").with_key(&key).self_signed();
+        let node = std::iter::repeat_with(|| plain("c").below(&root))
+            .find(|node| node.certificate.signature().as_slice()[0] == 0)
+            .unwrap();
+        let short = with_signature(&node, &node.certificate.signature().as_slice()[1..]);
+        let mut arbiter = Arbiter::new(&[(&root, Trust::Anchor)]);
+        assert_says(&arbiter.judge(&node, &[]).await, ADMITTED);
+        arbiter.deny(&node, "lost");
+        assert_says(&arbiter.judge(&node, &[]).await, REVOKED);
+        assert_ne!(arbiter.judge(&short, &[]).await, ADMITTED, "{kind:?}");
+    }
+}
+
+/// Earlier releases advised to undo a revocation by deleting only the first of its two lines.
+#[tokio::test]
+async fn leftover_twin_line_revokes_only_the_twin() {
+    let root = authority("root").self_signed();
+    let node = plain("c").below(&root);
+    let twin = twin_of(&node, Nid::X9_62_PRIME256V1);
+    let mut arbiter = Arbiter::new(&[(&root, Trust::Anchor)]);
+    arbiter.deny(&twin, "the same with another form of its signature");
+    assert_says(&arbiter.judge(&node, &[]).await, ADMITTED);
+    assert_says(&arbiter.judge(&twin, &[]).await, REVOKED);
+}
+
+#[tokio::test]
+async fn distrust_holds_for_both_forms() {
+    let root = authority("root").self_signed();
+    let sub = authority("sub").below(&root);
+    let node = plain("c").below(&sub);
+    let [other_sub, other_node] = [&sub, &node].map(|one| twin_of(one, Nid::X9_62_PRIME256V1));
+    for distrusted in [&sub, &node] {
+        let arbiter = Arbiter::new(&[(&root, Trust::Anchor), (distrusted, Trust::Distrusted)]);
+        assert_says(&arbiter.judge(&node, &[&sub]).await, "distrusted");
+        let result = arbiter.judge(&other_node, &[&other_sub]).await;
+        assert_says(&result, "distrusted");
+        let renewed = authority("sub").with_key(&sub.key).below(&root);
+        let new = plain("c").with_key(&node.key).below(&renewed);
+        assert_says(&arbiter.judge(&new, &[&renewed]).await, ADMITTED);
+    }
 }

@@ -78,7 +78,7 @@ impl Connector {
         let check = PeerCheck::new(Arc::clone(&self.anchors));
         let judge = check.clone();
         ssl.set_verify_callback(SslVerifyMode::PEER, move |passed, store| {
-            judge.on_check(passed, store, Dates::Ignored, |_| false)
+            judge.on_check(passed, store, Dates::Ignored, |_, _| false)
         });
         let mut stream = SslStream::new(ssl, stream).map_err(internal)?;
         Pin::new(&mut stream).connect().await.map_err(|error| {

@@ -1,4 +1,4 @@
-use crate::certs::{Anchors, Standing};
+use crate::certs::{Anchors, Standing, has_irregular_signature};
 use openssl::asn1::Asn1Time;
 use openssl::x509::{X509Ref, X509StoreContextRef, X509VerifyResult};
 use std::ffi::c_int;
@@ -63,13 +63,14 @@ impl PeerCheck {
 
     /// Handles the result of one certificate check by OpenSSL. Returns false to end the handshake.
     ///
-    /// `passed` is the first argument of OpenSSL's callback. `is_revoked` is called for the peer's own certificate if it passed the check.
+    /// `passed` is the first argument of OpenSSL's callback. `is_revoked` is called with the
+    /// peer's own certificate and its issuer, if that certificate has passed the check.
     pub(super) fn on_check(
         &self,
         passed: bool,
         store: &mut X509StoreContextRef,
         dates: Dates,
-        is_revoked: impl FnOnce(&X509Ref) -> bool,
+        is_revoked: impl FnOnce(&X509Ref, Option<&X509Ref>) -> bool,
     ) -> bool {
         let certificate = store.current_cert();
         let Some(why) = self.fault(passed, store, is_revoked) else {
@@ -104,7 +105,7 @@ impl PeerCheck {
         &self,
         passed: bool,
         store: &X509StoreContextRef,
-        is_revoked: impl FnOnce(&X509Ref) -> bool,
+        is_revoked: impl FnOnce(&X509Ref, Option<&X509Ref>) -> bool,
     ) -> Option<Why> {
         let standing_of = |one: Option<&X509Ref>| self.anchors.standing(one?);
         let certificate = store.current_cert();
@@ -125,8 +126,15 @@ impl PeerCheck {
             None
         } else if is_issuer && !may_issue {
             Some(Why::NoAuthority)
+        } else if passed && is_issuer {
+            None
         } else if passed {
-            (!is_issuer && certificate.is_some_and(is_revoked)).then_some(Why::Revoked)
+            let (own, issuer) = (certificate?, store.chain().and_then(|chain| chain.get(1)));
+            if issuer.is_some_and(|issuer| has_irregular_signature(own, issuer)) {
+                Some(Why::Other("its signature has the wrong length"))
+            } else {
+                is_revoked(own, issuer).then_some(Why::Revoked)
+            }
         } else if is_issuer
             && standing == Some(Standing::TrustedAuthority)
             && ABOUT_EXTENSIONS.contains(&store.error().as_raw())

@@ -83,7 +83,12 @@ fn add_revocations(of_backup: &DenyList, database: &LockedDir) -> Result<usize, 
     let mut list = read_deny_list(database.dir())?;
     let mut added = 0;
     for fingerprint in of_backup.fingerprints() {
-        added += usize::from(list.add(*fingerprint, "revoked in a restored backup"));
+        let note = if of_backup.contains_with_twin(fingerprint) {
+            "revoked in a restored backup"
+        } else {
+            DenyList::TWIN_NOTE
+        };
+        added += usize::from(list.add(*fingerprint, note));
     }
     if added > 0 {
         publish(database, &database.stage()?, &list)?;

@@ -10,6 +10,7 @@ use libqdevice::base::Fingerprint;
 use libqdevice::certs::{
     CertError, CertifiedName, Database, DenyList, FileOwner, LockedDir, Role, Side, Staging,
     issued_by, parse_certificate, read_deny_list, shell_word, twin_fingerprint,
+    twin_fingerprint_below,
 };
 use libqdevice::ipc::QnetdJson;
 use libqdevice::report::ClusterList;
@@ -129,7 +130,7 @@ pub(super) fn revoke(dir: &Path, revocation: &Revocation) -> Result<Revoked, Fai
             &format!("{}; revoked on {}", one.what, date(now)),
         );
         if let Some(twin) = one.twin {
-            list.add(twin, "the same with another form of its signature");
+            list.add(twin, DenyList::TWIN_NOTE);
         }
         revoked.certificates.push((one, is_new));
     }
@@ -268,12 +269,19 @@ struct Selected {
 }
 
 impl Selected {
-    fn of(entry: &Entry) -> Result<Self, CertError> {
+    /// Selects `entry`, whose issuer is usually among the `entries`.
+    fn of(entry: &Entry, entries: &[Entry]) -> Result<Self, CertError> {
+        let certificate = &entry.certificate;
+        let mut all = entries.iter().map(|one| &one.certificate);
+        let twin = match all.find(|one| issued_by(certificate, one)) {
+            Some(issuer) => twin_fingerprint_below(certificate, issuer)?,
+            None => twin_fingerprint(certificate)?,
+        };
         Ok(Self {
             fingerprint: entry.fingerprint,
             what: describe(entry),
             clusters: entry.clusters.clone(),
-            twin: twin_fingerprint(&entry.certificate)?,
+            twin,
         })
     }
 }
@@ -305,7 +313,7 @@ fn select_by_fingerprint(fingerprint: Fingerprint, entries: &[Entry]) -> Result<
         });
     };
     check_is_cluster(entry)?;
-    Ok(Selected::of(entry)?)
+    Ok(Selected::of(entry, entries)?)
 }
 
 fn select_in_file(file: &Path, entries: &[Entry], now: DateTime<Utc>) -> Result<Selected, Failure> {
@@ -329,7 +337,7 @@ fn select_in_file(file: &Path, entries: &[Entry], now: DateTime<Utc>) -> Result<
             "The certificate was issued by a different CA, so the arbiter already rejects it",
         ));
     }
-    Ok(Selected::of(&entry)?)
+    Ok(Selected::of(&entry, entries)?)
 }
 
 /// Returns the certificates of a cluster, or those of one of its nodes.
@@ -362,7 +370,7 @@ fn select_by_name(
         }
         selected.retain(is_of_node);
     }
-    let selected = selected.into_iter().map(Selected::of);
+    let selected = selected.into_iter().map(|one| Selected::of(one, entries));
     Ok(selected.collect::<Result<_, _>>()?)
 }
 

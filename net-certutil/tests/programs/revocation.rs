@@ -1,6 +1,6 @@
 //! Tests `--revoke`: the server rejects a revoked certificate and signs no new one for its key.
 
-use crate::host::{AUTHORITY, Host, OURS, REQUEST, enrolled, signed};
+use crate::host::{AUTHORITY, Host, OURS, REQUEST, SERVER_DB, enrolled, signed};
 use libqdevice::certs::read_deny_list;
 use std::fs;
 
@@ -33,6 +33,25 @@ fn revokes_all_certificates_and_keys_of_cluster() {
     host.run_ok(OURS.node, &["--renew"]);
     host.run_ok(OURS.server, &["-s", "-c", REQUEST, "-n", "c"]);
     assert_eq!(read_deny_list(&dir).unwrap().fingerprints().len(), 4);
+}
+
+#[test]
+fn lists_both_forms_under_every_curve_of_nss() {
+    for curve in ["nistp256", "nistp384", "nistp521"] {
+        let Some(host) = Host::new() else {
+            return;
+        };
+        let create = format!(
+            "mkdir -p {SERVER_DB}; cd {SERVER_DB}; head -c 64 /dev/urandom >../noise
+            certutil -N --empty-password -d .
+            certutil -S -d . -z ../noise -x -n 'QNet CA' -s 'CN=QNet CA' -t CT,, -k ec -q {curve}"
+        );
+        host.run_ok("sh", &["-ec", &create]);
+        host.run_ok(OURS.server, &["--bundle", "-n", "c"]);
+        host.run_ok(OURS.server, &["--revoke", "-n", "c"]);
+        let list = read_deny_list(&host.path("qnetd/nssdb")).unwrap();
+        assert_eq!(list.fingerprints().len(), 2, "{curve}");
+    }
 }
 
 #[test]
