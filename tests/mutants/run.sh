@@ -1,5 +1,6 @@
 #!/bin/sh
-# Runs cargo-mutants over the state machines of libqdevice. Fails if a mutant survives that survivors.txt does not list.
+# Runs cargo-mutants over the state machines and the certificate checks of libqdevice.
+# Fails if a mutant survives that survivors.txt does not list.
 # The arguments go to cargo-mutants, for example "--shard 0/6" or "--in-diff FILE".
 set -eu
 unset CDPATH
