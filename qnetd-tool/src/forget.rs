@@ -25,7 +25,7 @@ pub(crate) fn run(context: &Context, name: &ClusterName, options: ChangeOptions)
         };
         let action = format!("Stop reporting cluster \"{name}\" as lost");
         change.step(&action, || Ok(daemon.text(&request)?))?;
-        change.note("The cluster's certificates remain valid, so its nodes can still reconnect.");
+        change.note("This command does not revoke any certificates.");
         Ok(())
     })
 }
