@@ -163,7 +163,9 @@ fn effect(names: &NodeNames, forecast: &Forecast, prediction: &Prediction) -> St
         return text;
     }
     let stopping = &prediction.stop;
-    if !stopping.is_empty() {
+    if prediction.depends_on_heuristics && !prediction.go_on.is_empty() && !stopping.is_empty() {
+        text += "; the losing half may reset itself after 50 s";
+    } else if !stopping.is_empty() {
         let reflexive = words::verb(stopping, "itself", "themselves");
         text = format!(
             "{text}; {} may reset {reflexive} after 50 s",
@@ -303,6 +305,16 @@ mod tests {
         let reset = "node 2 stops; node 2 may reset itself after 50 s; lost HA guests restart after 2 to 3 minutes\n";
         assert!(text.contains(reset), "{text}");
         assert!(text.ends_with("hosted on a cluster node.\n"), "{text}");
+    }
+
+    #[test]
+    fn names_no_node_to_reset_if_heuristics_decide() {
+        let split = json!({"kind": "split", "parts": [[1], [2]]});
+        let mut split = prediction(&split, &[1], 6600, &[2], 6600);
+        split["depends_on_heuristics"] = json!(true);
+        let text = shown_with(&json!([]), &json!([split]), |all| all.has_proxmox_ha = true);
+        assert!(text.contains("the losing half may reset itself"), "{text}");
+        assert!(!text.contains("node 2"), "{text}");
     }
 
     #[test]

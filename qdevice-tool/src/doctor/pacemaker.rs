@@ -46,7 +46,9 @@ pub(crate) fn what_defeats_vote(socket: &Path, votequorum: Votequorum) -> Vec<St
     let Some(text) = harm_of_policy(&settings) else {
         return Vec::from_iter((!settings.has_fencing).then(|| NO_FENCING.to_owned()));
     };
-    let situation = deadline::within(deadline::DOCTOR, || Situation::look(&qdevice_socket(socket), votequorum));
+    let situation = deadline::within(deadline::DOCTOR, || {
+        Situation::look(&qdevice_socket(socket), votequorum)
+    });
     let finding = Finding::warning(Code::QuorumIgnored, text, set_policy(&situation, &settings));
     vec![format!(
         "The vote does not prevent split brain yet. {}",
@@ -65,7 +67,9 @@ fn check_policy(situation: &Situation, settings: &PacemakerSettings) -> Option<F
 /// Describes a policy with which a partition without quorum does harm.
 fn harm_of_policy(settings: &PacemakerSettings) -> Option<&'static str> {
     Some(match (settings.policy, settings.has_fencing) {
-        (QuorumPolicy::Stop | QuorumPolicy::Fence, _) | (QuorumPolicy::Freeze, true) => return None,
+        (QuorumPolicy::Stop | QuorumPolicy::Fence, _) | (QuorumPolicy::Freeze, true) => {
+            return None;
+        }
         (QuorumPolicy::Ignore, true) => {
             "Pacemaker has no-quorum-policy=ignore, so after a split, the half without quorum can fence the other one"
         }
@@ -79,7 +83,8 @@ fn harm_of_policy(settings: &PacemakerSettings) -> Option<&'static str> {
 }
 
 fn check_sbd_policy(situation: &Situation, settings: &PacemakerSettings) -> Option<Finding> {
-    let is_missing = needs_self_fencing(situation, settings) && settings.policy != QuorumPolicy::Fence;
+    let is_missing =
+        needs_self_fencing(situation, settings) && settings.policy != QuorumPolicy::Fence;
     is_missing.then(|| {
         Finding::warning(
             Code::SbdPolicy,
@@ -109,7 +114,9 @@ fn set_policy(situation: &Situation, settings: &PacemakerSettings) -> Fix {
     } else {
         "stop"
     };
-    by_hand(format!("run crm_attribute --name no-quorum-policy --update {policy}"))
+    by_hand(format!(
+        "run crm_attribute --name no-quorum-policy --update {policy}"
+    ))
 }
 
 /// Finds a split that only nodes in standby win, while a node that can run the services loses. Heuristics may prevent that.

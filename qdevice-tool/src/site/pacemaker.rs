@@ -176,7 +176,10 @@ mod tests {
 
     fn with_properties(pairs: [(&str, &str); 2]) -> PacemakerSettings {
         let pairs = pairs.map(|(name, value)| format!("<nvpair name='{name}' value='{value}'/>"));
-        let xml = format!("<cluster_property_set>{}</cluster_property_set>", pairs.concat());
+        let xml = format!(
+            "<cluster_property_set>{}</cluster_property_set>",
+            pairs.concat()
+        );
         PacemakerSettings::parse(&xml).unwrap()
     }
 

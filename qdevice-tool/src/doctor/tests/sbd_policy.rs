@@ -50,7 +50,11 @@ fn three_nodes_with_diskless_sbd_need_suicide() {
         (3, QuorumPolicy::Ignore, "quorum-ignored: suicide"),
         (3, QuorumPolicy::Fence, ""),
     ] {
-        assert_eq!(advice(&cluster(nodes, policy)), expected, "{nodes} {policy:?}");
+        assert_eq!(
+            advice(&cluster(nodes, policy)),
+            expected,
+            "{nodes} {policy:?}"
+        );
     }
 }
 
