@@ -1,3 +1,4 @@
+use crate::crash_reset::ResetOnCrash;
 use crate::handshakes::Handshake;
 use crate::hub::{Admitted, SharedHub, address_text};
 use crate::joins::Joins;
@@ -113,6 +114,8 @@ impl Connection {
     }
 
     async fn serve(&mut self, framed: &mut Framed<Transport>) -> Result<End, LinkError> {
+        let mut connection = ResetOnCrash::new(framed);
+        let framed = connection.framed();
         let mut reading = Reading::On;
         let mut queue_overflowed = false;
         let mut pause: Option<Pin<Box<Sleep>>> = None;

@@ -11,6 +11,7 @@
 //! listener          listening socket
 //! connection_limit  limits the number of connections
 //! connection        one task per client
+//! crash_reset       resets the connections if the daemon crashes
 //! mailbox           command queue from the hub to a connection
 //! quota             rate limits for messages
 //! memory_budget     memory limit for messages
@@ -28,6 +29,7 @@
 mod cli;
 mod connection;
 mod connection_limit;
+mod crash_reset;
 #[cfg(feature = "dbus")]
 mod dbus;
 mod event_publisher;

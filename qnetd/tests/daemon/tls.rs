@@ -170,6 +170,34 @@ fn closing_during_handshake_is_no_failure() {
     assert!(text.contains("Failed TLS handshakes:\t\t0\n"), "{text}");
 }
 
+/// Nodes mail a reset at once, and take an orderly close for planned work.
+#[test]
+fn only_a_crash_resets_connections() {
+    let end = |mut stream: &TcpStream| {
+        stream
+            .read_to_end(&mut Vec::new())
+            .err()
+            .map(|it| it.kind())
+    };
+    for (signal, expected) in [("TERM", None), ("KILL", Some(ErrorKind::ConnectionReset))] {
+        let (keys, env) = (Keys::new(), TestEnv::new());
+        if !keys.install(&env.database()) {
+            return;
+        }
+        let daemon = env.start_tls("on");
+        let plain = env.client().admitted("alpha", 1, 10_000);
+        let encrypted = env
+            .tls_client("beta", Some(&keys.cluster("beta")))
+            .admitted("beta", 1, 10_000);
+        let silent = env.client().admitted("gamma", 1, 1_000);
+        assert_eq!(end(&silent.stream), None);
+        daemon.signal(signal);
+        let (_, log) = daemon.wait();
+        assert_eq!(end(&plain.stream), expected, "{signal}: {log}");
+        assert_eq!(end(encrypted.stream.get_ref()), expected, "{signal}");
+    }
+}
+
 #[test]
 fn required_tls_rejects_plain_text() {
     let (keys, env) = (Keys::new(), TestEnv::new());

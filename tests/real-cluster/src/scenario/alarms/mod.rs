@@ -41,6 +41,13 @@ pub(super) fn scenarios() -> Vec<Scenario> {
             "node 1 shuts down, the connection of node 2 is reset, and node 2 shuts down too",
             operation::shutdown,
         ),
+        scenario_with(
+            Tls::Required,
+            "alarms-crash",
+            "a clean stop of the arbiter sends no mail, but its crash does",
+            operation::crash,
+        )
+        .by_name_only(),
         scenario(
             "alarms-reboots",
             "the arbiter and node 1 are rebooted in turn, four times each, and the arbiter then dies",

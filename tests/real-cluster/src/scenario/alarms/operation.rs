@@ -110,6 +110,19 @@ pub(super) fn reboots(site: &mut Site<'_>) -> Result<()> {
     site.expect_mails(30, [lost, lost, &[]])
 }
 
+pub(super) fn crash(site: &mut Site<'_>) -> Result<()> {
+    site.shut_down(ARBITER)?;
+    pause(30)?;
+    site.start(ARBITER)?;
+    for node in [N1, N2] {
+        site.expect_event(node, &json!({"new": "ok"}))?;
+    }
+    site.expect_mails(1, [&[]; 3])?;
+    site.cluster.take_qnetd()?.kill()?;
+    let lost: &[&str] = &["has no connection to the arbiter"];
+    site.expect_mails(20, [lost, lost, &[]])
+}
+
 pub(super) fn revocation(site: &mut Site<'_>) -> Result<()> {
     site.tool(ARBITER, &["certs", "revoke", "test", "--yes"])?
         .success("certs revoke")?;
