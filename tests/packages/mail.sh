@@ -89,7 +89,7 @@ forget_news() {
         done
     done
 }
-# Mail about a problem that keeps returning is paced, so the failures of earlier cases must not be remembered.
+# Mail about a problem that keeps returning is limited, so the failures of earlier cases must not be remembered.
 forget_history() {
     local name
     for name in node1 node2; do

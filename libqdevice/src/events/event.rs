@@ -1,3 +1,4 @@
+use super::health::Course;
 use crate::base::{
     AboutNode, Algorithm, Change, ClusterName, NodeId, NodeName, Protection, RingId, TieBreaker,
 };
@@ -47,9 +48,10 @@ pub struct Alarm {
     pub(super) open: BTreeSet<Problem>,
     /// Whether clean shutdowns have caused all of them, or in an all-clear, all that have ended.
     pub(super) planned: bool,
-    /// Whether the only news is that planned work has begun or ended, which needs no mail.
+    /// The failures that have caused the event. Empty if only planned work has begun or ended,
+    /// which needs no mail.
     #[serde(skip)]
-    pub(super) is_routine: bool,
+    pub(super) failures: Vec<(Problem, Course)>,
     /// The worst open problem in a few words. `None` in an all-clear.
     #[serde(skip)]
     pub(super) headline: Option<String>,

@@ -10,7 +10,7 @@ use libqdevice::client::{CmapSnapshot, LastServers, LeftVote};
 use libqdevice::events::{
     ClusterHealth, Delivery, Errand, KnownClusters, NodeProblems, Outbox, Source, StoredAlarms,
 };
-use libqdevice::report::Moment;
+use libqdevice::report::{HealthLevel, Moment};
 use libqdevice::server::{Action, Event, Memory, PeerId, Server, ServerConfig};
 use libqdevice::wire::{Init, Message, NodeListKind, NodeListReport, PreInit};
 use serde::Serialize;
@@ -150,7 +150,35 @@ fn assert_alarm_is_kept<T: Serialize + DeserializeOwned>(text: &str) {
     assert!(!stored.running);
 }
 
-/// Both files contain that alarm too, and its mail, which the mail server has not accepted.
+/// 4.0.0-rc.9 adds this to the open problems if one of them has returned.
+const RECURRENCE: &str = r#""history":[[{"node-missing":2},
+    {"in_a_row":1,"all_clears":2,"hold_ms":5640000,"longest_outage":60000}]],"#;
+
+#[test]
+fn open_problems_survive_an_update() {
+    let open = json(r#"{"level":"degraded","problems":[[{"node-missing":2},"lasting"]]}"#);
+    for release in &RELEASES[8..] {
+        for history in ["", RECURRENCE] {
+            let read = |name| {
+                let (text, start) = (read(release, name), r#""open":{"#);
+                assert!(text.contains(start));
+                text.replacen(start, &format!("{start}{history}"), 1)
+            };
+            let node = StoredAlarms::<NodeProblems>::from_text(read("servers.health").as_bytes());
+            let node = serde_json::to_value(node.unwrap().problems).unwrap();
+            assert_eq!(node["open"], open, "{release}");
+
+            let known = StoredAlarms::<KnownClusters>::from_text(read("state.health").as_bytes());
+            let (now, wall) = (Time::default(), Moment(0));
+            let health = ClusterHealth::restored(now, wall, known.unwrap().problems);
+            assert_eq!(health.level(&"loopback".into()), HealthLevel::Degraded);
+            let known = serde_json::to_value(health.known(now, wall)).unwrap();
+            assert_eq!(known["others"][0]["open"], open, "{release}");
+        }
+    }
+}
+
+/// Both files contain the alarm about node 2, and its mail, which the mail server has not accepted.
 #[test]
 fn unsent_mail_is_kept_and_sent() {
     for release in &RELEASES[9..] {

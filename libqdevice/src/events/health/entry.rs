@@ -5,7 +5,6 @@ use super::urgency::{SETTLING, Urgency};
 use crate::base::{Millis, Time};
 use crate::report::{HealthLevel, Problem};
 use serde::{Deserialize, Serialize};
-use std::mem::take;
 
 #[derive(Debug, Clone)]
 pub(in crate::events) struct Entry {
@@ -15,8 +14,6 @@ pub(in crate::events) struct Entry {
     occurrence: Occurrence,
     /// How the last event has described the problem. `None` unless it is open.
     announced: Option<Course>,
-    /// Whether hooks and D-Bus have been told that this unstable problem has paused.
-    is_paused: bool,
     /// Whether some occurrence since the last all-clear has been a failure.
     has_failed: bool,
     /// When the problem last began or ended.
@@ -55,7 +52,6 @@ impl Entry {
             urgency: None,
             occurrence: Occurrence::Undecided,
             announced: None,
-            is_paused: false,
             has_failed: false,
             changed_at: now,
             recovered_at: now,
@@ -73,7 +69,7 @@ impl Entry {
         } else {
             Occurrence::Planned
         };
-        if course == Course::Unstable && !self.history.is_unstable() {
+        if course == Course::Unstable {
             self.history = Recurrence::FLAPPING;
         }
     }
@@ -82,8 +78,8 @@ impl Entry {
         &self.problem
     }
 
-    pub(super) const fn history(&self) -> &Recurrence {
-        &self.history
+    pub(super) const fn history(&self) -> Recurrence {
+        self.history
     }
 
     pub(in crate::events) const fn changed_at(&self) -> Time {
@@ -130,24 +126,7 @@ impl Entry {
 
     /// Returns when the present outage of an unstable problem has lasted long enough to be announced.
     pub(super) fn stays_at(&self) -> Time {
-        self.changed_at.after(self.history.notable_outage())
-    }
-
-    /// Returns when to tell hooks and D-Bus that an unstable problem has paused or returned. A flapping one changes too often.
-    pub(super) fn turns_at(&self) -> Option<Time> {
-        let delay = match self.urgency {
-            Some(urgency) if self.is_paused => urgency.failure_after(),
-            None if self.history.is_slow() && !self.is_paused => STAY,
-            Some(_) | None => return None,
-        };
-        self.is_open().then(|| self.changed_at.after(delay))
-    }
-
-    /// Records the pause or the return if it is [due](Self::turns_at). Returns whether the problem has returned.
-    pub(super) fn turn(&mut self, now: Time) -> bool {
-        let is_due = self.turns_at().is_some_and(|at| at <= now);
-        self.is_paused ^= is_due;
-        is_due && !self.is_paused
+        self.changed_at.after(STAY)
     }
 
     pub(in crate::events) fn course(&self, now: Time) -> Course {
@@ -205,8 +184,7 @@ impl Entry {
     pub(super) fn record_failure(&mut self) {
         (self.occurrence, self.has_failed) = (Occurrence::Failure, true);
         let was_unstable = self.history.is_unstable();
-        self.history
-            .on_failure(self.changed_at.since(self.recovered_at));
+        self.history.on_failure();
         self.has_become_unstable = self.history.is_unstable() && !was_unstable;
     }
 
@@ -232,10 +210,8 @@ impl Entry {
     }
 
     pub(super) fn close(&mut self) {
-        if take(&mut self.has_failed) || self.history.is_unstable() {
-            self.history.on_all_clear();
-        }
-        (self.announced, self.is_paused) = (None, false);
+        self.history.on_all_clear();
+        (self.announced, self.has_failed) = (None, false);
     }
 
     /// Forgets old failures. Returns whether the entry is still needed.
@@ -246,7 +222,7 @@ impl Entry {
         self.is_present() || self.is_open() || self.forget_at().is_some()
     }
 
-    /// Returns when some of the history expires.
+    /// Returns when the history expires.
     pub(super) fn forget_at(&self) -> Option<Time> {
         if self.is_failing() {
             return None;

@@ -85,7 +85,7 @@ pub(super) fn event(announcement: &Announcement, wording: &impl Wording) -> Even
     let alarm = Alarm {
         open: open.iter().map(|(problem, _)| problem.clone()).collect(),
         planned: is_planned(if open.is_empty() { news } else { open }),
-        is_routine: announcement.is_routine,
+        failures: announcement.failures.clone(),
         headline: statements(open, wording).first().map(|it| it.summary(open)),
     };
     let is_unstable = news.iter().any(|(_, course)| *course == Course::Unstable)
@@ -170,7 +170,7 @@ fn describe(
     }
     sentences.push(wording.consequence());
     if *hold > STAY {
-        sentences.push(format!("Short repeats will not be reported, and you will get an all-clear after {minutes} minutes without a failure"));
+        sentences.push(format!("Short repeats will not be reported, and the alarm clears after {minutes} minutes without a failure"));
     }
     // A rejection explains the other problems, even if they are more recent.
     let cause = unchanged.iter().find(|one| {

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! urgency       how urgent each observation of a problem is
-//! recurrence    the rule for problems that keep returning
+//! recurrence    the rule for problems that keep returning within minutes
 //! entry         the state of one problem
 //! tracker       decides when the open problems are announced
 //! grammar       the parts of a sentence

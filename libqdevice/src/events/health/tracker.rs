@@ -14,8 +14,6 @@ use std::mem::take;
 #[derive(Debug, Clone)]
 pub(in crate::events) struct Tracker {
     level: HealthLevel,
-    /// Level of the last announcement other than the [turns](Self::announce_turns) of unstable problems.
-    steady_level: HealthLevel,
     /// Ordered by problem.
     entries: Vec<Entry>,
     /// Since when some unannounced problem has been present. All problems share this timer, so that those that begin together
@@ -39,8 +37,8 @@ pub(super) struct Announcement {
     pub(super) news: Vec<(Problem, Course)>,
     /// How long the problems must stay away, or have done so, to get their all-clear.
     pub(super) hold: Millis,
-    /// Whether the only news is that planned work has begun or ended.
-    pub(super) is_routine: bool,
+    /// The failures that have caused the event. Empty if only planned work has begun or ended.
+    pub(super) failures: Vec<(Problem, Course)>,
     pub(super) has_restarted: bool,
 }
 
@@ -55,9 +53,10 @@ pub(super) struct StoredProblems {
     /// The open problems that a clean stop has caused.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     planned: Vec<Problem>,
-    /// This is stored because a node that keeps losing its quorum is fenced each time.
+    /// The failures in a row. They are stored because a node that keeps losing its quorum is fenced
+    /// each time. 4.0.0-rc.9 has used the name `history` for other contents, which are ignored.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    history: Vec<(Problem, Recurrence)>,
+    in_a_row: Vec<(Problem, u8)>,
 }
 
 impl Tracker {
@@ -65,7 +64,6 @@ impl Tracker {
     pub(super) fn new(now: Time, stored: Option<StoredProblems>) -> Self {
         let mut tracker = Self {
             level: HealthLevel::Starting,
-            steady_level: HealthLevel::Starting,
             entries: Vec::new(),
             troubled_since: None,
             changed_at: now,
@@ -75,12 +73,11 @@ impl Tracker {
         let Some(stored) = stored else {
             return tracker;
         };
-        for (problem, history) in stored.history {
-            tracker.entry(now, &problem, history);
+        for (problem, in_a_row) in stored.in_a_row {
+            tracker.entry(now, &problem, Recurrence::of_row(in_a_row));
         }
         for (problem, course) in stored.problems.into_iter().chain(stored.newer_problems) {
             (tracker.level, tracker.has_restarted) = (stored.level, true);
-            tracker.steady_level = stored.level;
             if let Some(entry) = tracker.entry(now, &problem, Recurrence::default()) {
                 entry.reopen(course, &stored.planned);
             }
@@ -95,12 +92,13 @@ impl Tracker {
             problems: Vec::new(),
             newer_problems: Vec::new(),
             planned: Vec::new(),
-            history: Vec::new(),
+            in_a_row: Vec::new(),
         };
         for entry in &self.entries {
-            let (problem, history) = (entry.problem(), entry.history());
-            if history.is_recurring() {
-                stored.history.push((problem.clone(), history.clone()));
+            let (problem, in_a_row) = (entry.problem(), entry.history().in_a_row());
+            // A single open failure is not a row yet.
+            if in_a_row > u8::from(entry.is_open()) {
+                stored.in_a_row.push((problem.clone(), in_a_row));
             }
             let Some(course) = entry.announced() else {
                 continue;
@@ -114,7 +112,7 @@ impl Tracker {
                 stored.planned.push(problem.clone());
             }
         }
-        (self.level > HealthLevel::Ok || !stored.history.is_empty()).then_some(stored)
+        (self.level > HealthLevel::Ok || !stored.in_a_row.is_empty()).then_some(stored)
     }
 
     /// Returns since when the same problems have been present.
@@ -151,6 +149,13 @@ impl Tracker {
         self.current(now).into_iter().map(with_course).collect()
     }
 
+    /// Returns the level that the [current](Self::current) problems cause.
+    pub(in crate::events) fn current_level(&self, now: Time) -> HealthLevel {
+        let open = self.entries.iter().filter(|entry| entry.is_open());
+        let levels = open.filter_map(|entry| entry.level(now));
+        levels.max().unwrap_or(HealthLevel::Ok)
+    }
+
     /// Whether a problem has been announced, and its all-clear has not.
     pub(in crate::events) fn is_open(&self, problem: &Problem) -> bool {
         self.entries
@@ -182,17 +187,16 @@ impl Tracker {
     /// Describes the open problems as they are now, as if they were all new.
     pub(super) fn summary(&self, now: Time) -> Announcement {
         let current = self.current(now);
-        let levels = current.iter().filter_map(|entry| entry.level(now));
         let holds = current.iter().map(|entry| entry.history().hold());
         Announcement {
             level: Change {
                 old: self.level,
-                new: levels.max().unwrap_or(HealthLevel::Ok),
+                new: self.current_level(now),
             },
             open: self.current_problems(now),
             news: self.current_problems(now),
             hold: holds.max().unwrap_or(Millis(0)),
-            is_routine: false,
+            failures: Vec::new(),
             has_restarted: false,
         }
     }
@@ -207,7 +211,7 @@ impl Tracker {
         self.entries
             .iter()
             .flat_map(|entry| [entry.fails_at(self.grace_until), entry.forget_at()])
-            .chain([self.event_due_at(), self.turn_due_at()])
+            .chain([self.event_due_at()])
             .flatten()
             .min()
     }
@@ -236,7 +240,7 @@ impl Tracker {
         self.entries.retain_mut(|entry| entry.forget(now));
         // The server has a tracker for each of thousands of clusters.
         self.entries.shrink_to_fit();
-        announcement.or(self.announce_turns(now))
+        announcement
     }
 
     fn observe(&mut self, now: Time, present: &[(Problem, Urgency)]) {
@@ -274,24 +278,6 @@ impl Tracker {
         self.entries.get_mut(index)
     }
 
-    fn turn_due_at(&self) -> Option<Time> {
-        self.entries.iter().filter_map(Entry::turns_at).min()
-    }
-
-    /// Keeps the level true while unstable problems pause and return. These events are not mailed.
-    fn announce_turns(&mut self, now: Time) -> Option<Announcement> {
-        if self.turn_due_at()? > now {
-            return None;
-        }
-        let turn = |entry: &mut Entry| entry.turn(now).then(|| entry.problem().clone());
-        let returned: Vec<Problem> = self.entries.iter_mut().filter_map(turn).collect();
-        let mut turns = self.summary(now);
-        turns.news.retain(|(one, _)| returned.contains(one));
-        turns.level.new = turns.level.new.max(HealthLevel::Degraded);
-        (self.level, turns.is_routine) = (turns.level.new, true);
-        (turns.level.is_real() || !turns.news.is_empty()).then_some(turns)
-    }
-
     fn event_due_at(&self) -> Option<Time> {
         let alarms = self.entries.iter().filter_map(|one| self.alarm_due_at(one));
         let all_clears = [Course::Lasting, Course::Unstable]
@@ -307,7 +293,7 @@ impl Tracker {
         // One bad link makes several problems unstable, and only the first of them is news.
         let says_unstable = |one: &Entry| one.announced() == Some(Course::Unstable);
         let is_news = if entry.is_open() {
-            is_urgent && self.steady_level != HealthLevel::Inquorate
+            is_urgent && self.level != HealthLevel::Inquorate
                 || entry.has_become_unstable() && !self.entries.iter().any(says_unstable)
         } else {
             is_urgent || entry.has_become_unstable()
@@ -351,19 +337,23 @@ impl Tracker {
         let present = self.entries.iter().filter(|entry| entry.is_present());
         let present: Vec<Problem> = present.map(|entry| entry.problem().clone()).collect();
         let (mut raised, mut cleared) = (Vec::new(), Vec::new());
-        let (mut is_routine, mut held) = (true, Millis(0));
+        let (mut failures, mut held) = (Vec::new(), Millis(0));
         for entry in &mut self.entries {
             let problem = entry.problem().clone();
             if is_early && entry.is_transient() {
                 self.troubled_since = Some(now);
             } else if let Some(level) = entry.level(now) {
                 let is_new = entry.announce(now);
-                is_routine &= entry.is_planned() || !is_new && level <= self.steady_level;
+                if !entry.is_planned() && (is_new || level > self.level) {
+                    failures.push((problem.clone(), entry.course(now)));
+                }
                 raised.extend(is_new.then_some(problem));
             } else if entry.is_open() {
                 // A node that was without its arbiter and is now dead has not recovered.
                 if !present.iter().any(|other| other.covers(&problem)) {
-                    is_routine &= entry.is_planned();
+                    if !entry.is_planned() {
+                        failures.push((problem.clone(), Course::Ended));
+                    }
                     held = held.max(entry.history().hold());
                     cleared.push((problem, Course::Ended));
                 }
@@ -375,14 +365,14 @@ impl Tracker {
             .news
             .retain(|(problem, _)| raised.contains(problem));
         announcement.news.extend(cleared);
-        (self.level, self.steady_level) = (announcement.level.new, announcement.level.new);
+        self.level = announcement.level.new;
         if announcement.open.is_empty() {
             announcement.hold = held;
         }
         let is_news = announcement.level.is_real() || !announcement.news.is_empty();
         is_news.then(|| Announcement {
             has_restarted: take(&mut self.has_restarted),
-            is_routine,
+            failures,
             ..announcement
         })
     }

@@ -1,9 +1,10 @@
 //! Writes a mail. Its size is limited, because the hook receives it in environment variables.
 
-use super::message::{MINUTE, Message};
+use super::message::{HOUR, MINUTE, Message};
+use super::rate_limit::PAUSE;
 use super::topic::Topic;
 use crate::events::health::Course;
-use crate::report::Problem;
+use crate::report::{HealthLevel, Problem};
 use std::collections::BTreeSet;
 
 /// Contents of one mail.
@@ -21,6 +22,11 @@ pub(super) struct Cluster<'a> {
     pub(super) name: &'a str,
     pub(super) topic: &'a Topic,
     pub(super) open: Vec<(Problem, Course)>,
+    pub(super) level: HealthLevel,
+    /// The problems for which the mail is a new alarm.
+    pub(super) raised: BTreeSet<Problem>,
+    /// Whether the rate limit will delay the next mail about one of them.
+    pub(super) reaches_limit: bool,
     pub(super) has_news: bool,
     /// Describes the present state. That takes time, so it is only done for the clusters that fit into the mail.
     pub(super) state: Box<dyn Fn() -> Message + 'a>,
@@ -50,6 +56,14 @@ impl Cluster<'_> {
                 let (age, level) = (news.age(now), news.level.word());
                 lines.push(format!("  {age} ago: {} ({level})", news.summary));
             }
+        }
+        if self.reaches_limit {
+            lines.push(format!(
+                "A problem keeps returning, so further mail about it, including its all-clear, will \
+                 wait for {} hours unless the level gets worse than in this mail. Until then, run \
+                 corosync-qdevice-tool status on a node to see the present state",
+                PAUSE / HOUR
+            ));
         }
         lines.join("\n")
     }

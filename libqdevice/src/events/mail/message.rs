@@ -1,9 +1,10 @@
 //! The texts of an event, as a mail needs them.
 
 use crate::events::Record;
+use crate::events::health::Course;
 use crate::events::record::MAX_MAIL_LINE;
-use crate::report::HealthLevel;
 use crate::report::phrases::prefix;
+use crate::report::{HealthLevel, Problem};
 use serde::{Deserialize, Serialize};
 
 pub(super) const MINUTE: u64 = 60_000;
@@ -20,6 +21,9 @@ pub(super) struct Message {
     pub(super) level: HealthLevel,
     /// The worst open problem in a few words. `None` if none is open.
     pub(super) headline: Option<String>,
+    /// The failures that have caused the event.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) failures: Vec<(Problem, Course)>,
     /// `None` in a [brief](Self::brief) message.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) text: Option<String>,
@@ -51,6 +55,10 @@ impl Message {
                 .as_ref()
                 .and_then(|alarm| alarm.headline.as_deref())
                 .map(short),
+            failures: event
+                .alarm
+                .as_ref()
+                .map_or_else(Vec::new, |alarm| alarm.failures.clone()),
             text: Some(prefix(&event.to_string(), 2_500).to_owned()),
             json: (json.len() <= MAX_MAIL_LINE).then_some(json),
         }
@@ -61,6 +69,7 @@ impl Message {
         Self {
             summary: self.summary.clone(),
             headline: self.headline.clone(),
+            failures: self.failures.clone(),
             text: None,
             json: None,
             ..*self

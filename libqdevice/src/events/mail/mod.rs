@@ -4,11 +4,12 @@
 //! open at that moment, so it is true however long it has had to wait.
 //!
 //! ```text
-//! message  the texts of an event
-//! topic    the mailed problems and the unsent news of one cluster
-//! notices  events that have no all-clear
-//! compose  writes the mail
-//! outbox   groups the news, and keeps it until a mail server has accepted it
+//! message     the texts of an event
+//! topic       the mailed problems and the unsent news of one cluster
+//! rate_limit  limits the mails about a problem that keeps returning
+//! notices     events that have no all-clear
+//! compose     writes the mail
+//! outbox      groups the news, and keeps it until a mail server has accepted it
 //! ```
 //!
 //! Times of type `u64` are milliseconds on a clock that continues across reboots.
@@ -17,6 +18,7 @@ mod compose;
 mod message;
 mod notices;
 mod outbox;
+mod rate_limit;
 mod topic;
 
 pub use compose::Mail;

@@ -3,6 +3,7 @@
 use super::compose::{Cluster, Mail, compose};
 use super::message::{HOUR, Message, short};
 use super::notices::Notices;
+use super::rate_limit::RateLimit;
 use super::topic::Topic;
 use crate::base::{ClusterName, Millis, StoredFault, Time, parse_stored};
 use crate::events::health::{Course, RECONNECTING, Tracker, Troubles};
@@ -10,7 +11,7 @@ use crate::events::{EventKind, Record, Source};
 use crate::report::{HealthLevel, Moment, Problem};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::mem::{replace, take};
 
 /// The mail of one daemon. Only one mail is on its way at a time, so they arrive in order.
@@ -23,7 +24,7 @@ pub struct Outbox {
     started_at: Time,
     /// Whether the last errand has found a mail hook.
     has_hook: bool,
-    /// The clusters in the running errand, with the problems that it lists. `None` if no errand is running.
+    /// The clusters in the running errand. `None` if no errand is running.
     sending: Option<Vec<Listed>>,
     /// When to look for something to send. It never depends on a stored time, so a damaged file cannot keep the daemon busy.
     wake_at: Option<Time>,
@@ -34,7 +35,14 @@ pub struct Outbox {
     is_changed: bool,
 }
 
-type Listed = (String, Vec<(Problem, Course)>);
+/// The statements of a mail about one cluster.
+#[derive(Debug)]
+struct Listed {
+    name: String,
+    open: Vec<(Problem, Course)>,
+    level: HealthLevel,
+    raised: BTreeSet<Problem>,
+}
 
 /// The part of an outbox that survives a restart.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -42,6 +50,10 @@ struct Contents {
     saved_at: u64,
     next_mail: u64,
     topics: BTreeMap<String, Topic>,
+    /// These outlast the topics. They are stored because a node that keeps losing its quorum is
+    /// fenced each time.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    limits: BTreeMap<String, RateLimit>,
     notices: Notices,
 }
 
@@ -182,7 +194,12 @@ impl Outbox {
     fn note_health(&mut self, now: Time, record: &Record) {
         let name = record.event.cluster.as_ref().map(key).unwrap_or_default();
         let (clock, topics) = (self.clock(now), &mut self.contents.topics);
-        let is_news = record.event.alarm.as_ref().is_some_and(|it| !it.is_routine);
+        let alarm = record.event.alarm.as_ref();
+        if alarm.is_none() {
+            // The cluster is no longer monitored, so its last mail cannot wait.
+            self.contents.limits.remove(&name);
+        }
+        let is_news = alarm.is_some_and(|it| !it.failures.is_empty());
         let needs_mail = is_news && self.has_hook && topics.len() < MAX_TOPICS;
         if needs_mail || topics.contains_key(&name) {
             let (topic, message) = (topics.entry(name).or_default(), Message::new(clock, record));
@@ -226,7 +243,8 @@ impl Outbox {
         });
         let topics = &mut self.contents.topics;
         topics.retain(|_, topic| topic.is_unfinished());
-        let is_waiting = !troubled.is_empty() || self.contents.notices.due_at().is_some();
+        let is_waiting =
+            !troubled.is_empty() || !topics.is_empty() || self.contents.notices.due_at().is_some();
         self.wake_at = is_waiting.then(|| now.after(LOOK_AGAIN));
         let (mail, listed) = mail?;
         self.sending = Some(listed);
@@ -261,12 +279,20 @@ impl Outbox {
             return None;
         }
         // Reminders that are nearly due go along, so that they stay in one mail.
-        let (mut due, others): (Vec<_>, Vec<_>) = clusters
+        let (mut due, mut others): (Vec<_>, Vec<_>) = clusters
             .into_iter()
             .filter(|one| one.has_news || one.topic.is_unfinished())
             .partition(|one| is_due_by(one, clock + HOUR));
+        // An all-clear that the rate limit delays does not go along. Two flapping clusters would
+        // otherwise keep ending each other's pause.
+        others.retain(|one| !one.open.is_empty());
         let mail = compose(clock, &mut due, &others, &notices.unsent());
-        let listed = due.into_iter().map(|one| (one.name.to_owned(), one.open));
+        let listed = due.into_iter().map(|one| Listed {
+            name: one.name.to_owned(),
+            open: one.open,
+            level: one.level,
+            raised: one.raised,
+        });
         Some((mail, listed.collect()))
     }
 
@@ -298,9 +324,16 @@ impl Outbox {
                 }
                 (None, _) => continue,
             };
+            let level = tracker.map_or(HealthLevel::Ok, |it| it.current_level(now));
+            let (limit, raised) = (self.contents.limits.get(name), topic.raised(&open));
+            let is_held = |problem: &_| limit.is_some_and(|it| it.holds(clock, level, problem));
+            let is_last = |problem| limit.is_some_and(|it| it.is_reached_by(clock, problem));
             clusters.push(Cluster {
                 open,
-                has_news: topic.has_news(now, tracker),
+                level,
+                reaches_limit: raised.iter().any(is_last),
+                raised,
+                has_news: topic.has_news(now, tracker, is_held),
                 name,
                 topic,
                 state,
@@ -340,10 +373,16 @@ impl Outbox {
 
     fn on_accepted(&mut self, now: Time, listed: Vec<Listed>) {
         let (clock, next_mail) = (self.clock(now), self.contents.next_mail);
-        for (name, open) in listed {
-            let topic = self.contents.topics.entry(name).or_default();
-            topic.on_delivered(clock, next_mail, open);
+        let Contents { topics, limits, .. } = &mut self.contents;
+        for one in listed {
+            if limits.len() < MAX_TOPICS || limits.contains_key(&one.name) {
+                let limit = limits.entry(one.name.clone()).or_insert(RateLimit::NEW);
+                limit.on_delivered(clock, one.level, one.raised);
+            }
+            let topic = topics.entry(one.name).or_default();
+            topic.on_delivered(clock, next_mail, one.open);
         }
+        limits.retain(|_, limit| limit.forget(clock));
         self.contents.notices.on_delivered(next_mail);
         self.is_changed = true;
     }
@@ -351,6 +390,7 @@ impl Outbox {
     /// Drops all news, because mail is switched off. Only the clusters whose alarms have been mailed are remembered.
     fn silence(&mut self) {
         self.is_changed |= take(&mut self.contents.notices) != Notices::default();
+        self.is_changed |= !take(&mut self.contents.limits).is_empty();
         for topic in self.contents.topics.values_mut() {
             self.is_changed |= topic.silence();
         }

@@ -5,6 +5,7 @@ use crate::base::{Millis, Time};
 use crate::events::health::{Course, Tracker};
 use crate::report::Problem;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 use std::mem::take;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -41,7 +42,14 @@ impl Topic {
     pub(super) fn queue(&mut self, next_mail: u64, message: &Message) {
         if self.unsent.len() >= MAX_UNSENT {
             // The first events show how the trouble began, and the last ones how it ended.
-            self.unsent.remove(MAX_UNSENT / 2);
+            let (_, dropped) = self.unsent.remove(MAX_UNSENT / 2);
+            // The rate limit must still see a different problem among the repeats.
+            let failures = &mut self.unsent[MAX_UNSENT / 2].1.failures;
+            for failure in dropped.failures {
+                if !failures.contains(&failure) && failures.len() < MAX_FAILURES {
+                    failures.push(failure);
+                }
+            }
         }
         self.unsent.push((next_mail, message.brief()));
     }
@@ -70,22 +78,48 @@ impl Topic {
         self.latest = self.latest.as_ref().map(Message::brief);
     }
 
-    /// Whether the cluster needs a mail other than a reminder.
+    /// Whether the cluster needs a mail other than a reminder. `is_held` says which problems
+    /// have to wait for the rate limit.
     ///
     /// That can be so without any event, when planned work lasts too long or when mail has been switched on.
-    pub(super) fn has_news(&self, now: Time, tracker: Option<&Tracker>) -> bool {
+    pub(super) fn has_news(
+        &self,
+        now: Time,
+        tracker: Option<&Tracker>,
+        is_held: impl Fn(&Problem) -> bool,
+    ) -> bool {
+        let is_free = |(problem, _): &(Problem, Course)| !is_held(problem);
+        // News that an earlier release has stored does not list its failures.
+        let may_go = |news: &Message| news.failures.is_empty() || news.failures.iter().any(is_free);
+        if self.unsent().any(may_go) {
+            return true;
+        }
         let Some(tracker) = tracker else {
-            return self.is_unfinished();
+            // The end of planned work is not among the unsent news.
+            let needs_all_clear = self.unsent.is_empty() || self.mailed.iter().any(is_free);
+            return self.remind_at.is_some() && needs_all_clear;
         };
-        let is_mailed = |problem: &Problem, course: Course| {
-            let mut mailed = self.mailed.iter().filter(|(one, _)| one == problem);
-            mailed.any(|(_, told)| *told == course || *told == Course::Lasting)
-        };
-        !self.unsent.is_empty()
-            || tracker.current(now).iter().any(|entry| {
-                let may_wait = entry.is_planned() && now < entry.changed_at().after(PLANNED_WORK);
-                !may_wait && !is_mailed(entry.problem(), entry.course(now))
-            })
+        tracker.current(now).iter().any(|entry| {
+            let is_planned = entry.is_planned() && now < entry.changed_at().after(PLANNED_WORK);
+            let problem = entry.problem();
+            !is_planned && !is_held(problem) && !self.is_mailed(problem, entry.course(now))
+        })
+    }
+
+    fn is_mailed(&self, problem: &Problem, course: Course) -> bool {
+        let mut mailed = self.mailed.iter().filter(|(one, _)| one == problem);
+        mailed.any(|(_, told)| *told == course || *told == Course::Lasting)
+    }
+
+    /// Returns the problems for which a mail with these `open` problems would be a new alarm.
+    pub(super) fn raised(&self, open: &[(Problem, Course)]) -> BTreeSet<Problem> {
+        let unmailed = open.iter().filter(|one| !self.is_mailed(&one.0, one.1));
+        self.unsent()
+            .flat_map(|news| &news.failures)
+            .filter(|(_, course)| *course != Course::Ended)
+            .chain(unmailed)
+            .map(|(problem, _)| problem.clone())
+            .collect()
     }
 
     pub(super) fn forget_closed(&mut self, tracker: &Tracker) {
@@ -125,3 +159,6 @@ const PLANNED_WORK: Millis = Millis(15 * 60_000);
 const FRESH: Millis = Millis(60_000);
 
 const MAX_UNSENT: usize = 6;
+
+/// Limit for the failures that one message inherits, because a client can report any node ids.
+const MAX_FAILURES: usize = 128;

@@ -11,8 +11,11 @@ use crate::events::Delivery;
 /// Sets of links that fail together: each single link, and the port of each host.
 const LINKS: [&[usize]; 6] = [&[N1], &[N2], &[RING], &[N1, RING], &[N2, RING], &[N1, N2]];
 
-/// Seconds after which no all-clear is held back any longer, and the mail server has been tried again.
-const LONGEST_HOLD: u64 = 3 * 3_600 + 600;
+/// Seconds after which the rate limit holds back no mail, and the mail server has been retried.
+const LONGEST_HOLD: u64 = 8 * 3_600 + 600;
+
+/// Seconds from the repair of all links to the level `ok`: four minutes after the reconnect.
+const LONGEST_RECOVERY: u64 = 240 + 5;
 
 /// By default, there is one seed for each period from 2 to 119 s.
 fn seeds() -> std::ops::Range<u64> {
@@ -105,18 +108,6 @@ fn check_last_events(world: &World, seed: u64) {
     }
 }
 
-/// Waits for as long as the last events have said that their all-clears will take, and for the hour that an outage may need.
-fn wait_for_held_all_clears(world: &mut World) {
-    let minutes = |host| {
-        let (_, rest) = last_event(world, host)
-            .1
-            .split_once("an all-clear after ")?;
-        rest.split(' ').next()?.parse::<u64>().ok()
-    };
-    let longest = [N1, N2, ARBITER].map(minutes).into_iter().max().flatten();
-    world.run(longest.map_or(0, |minutes| 60 * (minutes.max(60) + 1)));
-}
-
 #[test]
 fn lasting_problems_are_announced_and_cleared() {
     // In the last history, the end of the grace period makes a failure due.
@@ -127,7 +118,6 @@ fn lasting_problems_are_announced_and_cleared() {
                 take_random_step(&mut world, &mut dice);
             }
             world.run(300);
-            wait_for_held_all_clears(&mut world);
             check_last_events(&world, seed);
         }
         world.is_cut = [false; 3];
@@ -136,9 +126,8 @@ fn lasting_problems_are_announced_and_cleared() {
                 world.start(host);
             }
         }
-        world.run(300);
+        world.run(LONGEST_RECOVERY);
         assert_eq!(world.unstable(), [false; 3], "seed {seed}");
-        wait_for_held_all_clears(&mut world);
         check_last_events(&world, seed);
     }
 }
@@ -166,12 +155,11 @@ fn hour_of_flapping_costs_few_events() {
                 assert_ne!(last_event(&world, host).0, "ok", "{context}, host {host}");
             }
         }
-        world.run(300);
-        wait_for_held_all_clears(&mut world);
+        world.run(LONGEST_RECOVERY);
         check_last_events(&world, seed);
         let most = world.events.iter().map(Vec::len).max().unwrap();
-        // A port carries two links, and each of its first two outages can raise an alarm for both.
-        if most > if links.len() > 1 { 8 } else { 6 } {
+        // A port carries two links, and each of its first four outages can raise an alarm for both.
+        if most > if links.len() > 1 { 10 } else { 6 } {
             floods.push((context, world.subjects()));
         }
     }
@@ -283,7 +271,8 @@ fn planned_work_is_quiet_and_delays_no_alarm() {
 #[test]
 fn day_of_flapping_costs_at_most_twenty_mails() {
     let mut most = 0;
-    for seed in seeds().step_by(12) {
+    // In the last history, each outage causes three mails.
+    for seed in seeds().step_by(12).chain([912]) {
         let (mut world, mut dice) = (World::healthy(), SplitMix64::new(seed));
         let longest = [400, 1_798, 14_400][dice.below(3) as usize];
         let period = 2 + dice.below(longest);
@@ -293,7 +282,13 @@ fn day_of_flapping_costs_at_most_twenty_mails() {
         for mailbox in &mut world.mailboxes {
             mailbox.server.1 = [0, 60][dice.below(2) as usize];
         }
+        let is_regular = dice.below(2) == 0;
         for _ in 0..86_400 / period {
+            let down = if is_regular {
+                down
+            } else {
+                1 + dice.below(period - 1)
+            };
             world.flap(links, down.into(), (period - down).into());
         }
         world.run(LONGEST_HOLD);

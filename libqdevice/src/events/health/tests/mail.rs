@@ -246,35 +246,6 @@ fn lost_clusters_share_their_mails() {
 }
 
 #[test]
-fn paced_flapping_hides_no_quorum_loss() {
-    let mut world = World::healthy();
-    for _ in 0..20 {
-        world.flap(&[N2], 35, 175);
-    }
-    assert_eq!(world.events[N2].len(), 6);
-    assert_eq!(
-        world.mails()[N2],
-        ["degraded arbiter-lost"; 3].join(" | ok | ")
-    );
-    world.flap(&[RING], 8, 0);
-    assert_eq!(
-        world.mails()[N2],
-        "inquorate arbiter-lost no-quorum node-missing"
-    );
-}
-
-#[test]
-fn recurring_problem_that_stays_is_mailed() {
-    let mut world = World::healthy();
-    for _ in 0..5 {
-        world.flap(&[N2], 35, 175);
-    }
-    world.mails();
-    world.flap(&[N2], 400, 0);
-    assert_eq!(world.mails()[N2], "degraded arbiter-lost");
-}
-
-#[test]
 fn reminder_follows_after_a_day_and_then_weekly() {
     let mut world = World::healthy();
     world.shut_down(N1);
@@ -412,57 +383,6 @@ fn node_that_is_off_is_not_called_rejected() {
 }
 
 #[test]
-fn better_level_ends_silence_about_quorum() {
-    let mut world = World::healthy();
-    for _ in 0..3 {
-        world.flap(&[RING], 30, 400);
-    }
-    world.flap(&[N2], 40, 40);
-    assert_eq!(last_record(&world, N2)["new"], "degraded");
-    world.flap(&[RING], 8, 0);
-    assert_eq!(last_record(&world, N2)["new"], "inquorate");
-}
-
-#[test]
-fn hooks_follow_an_unstable_problem() {
-    let mut world = World::healthy();
-    for _ in 0..3 {
-        world.flap(&[RING], 30, 400);
-    }
-    world.mails();
-    world.events.iter_mut().for_each(Vec::clear);
-    world.flap(&[RING], 50, 200);
-    // Node 2 reports the loss of quorum at once, and the loss of its peer a moment later.
-    let levels = |host: usize| -> Vec<_> {
-        let changes = world.events[host].iter().filter_map(|event| event.change);
-        changes.map(|change| (change.old, change.new)).collect()
-    };
-    assert_eq!(
-        levels(N2),
-        [
-            ("degraded", "inquorate"),
-            ("inquorate", "inquorate"),
-            ("inquorate", "degraded")
-        ]
-    );
-    assert_eq!(levels(N1), [("degraded", "degraded")]);
-    assert_eq!(world.mails(), NONE);
-}
-
-#[test]
-fn each_longer_outage_is_mailed_during_a_hold() {
-    let mut world = World::healthy();
-    for down in [35, 35, 150] {
-        world.flap(&[N2], down, 260);
-    }
-    world.mails();
-    world.flap(&[N2], 150, 260);
-    assert_eq!(world.mails(), NONE);
-    world.flap(&[N2], 330, 0);
-    assert_eq!(world.mails()[N2], "degraded arbiter-lost");
-}
-
-#[test]
 fn clean_stop_does_not_hide_a_death() {
     let mut world = World::healthy();
     world.is_off[N1] = true;
@@ -484,21 +404,6 @@ fn return_during_a_silence_is_mailed_afterwards() {
     set_servers(&mut world, Delivery::Accepted);
     world.run(60);
     assert_eq!(world.mails()[N2], "degraded arbiter-lost");
-}
-
-#[test]
-fn fencing_loop_is_mailed_only_at_first() {
-    let mut world = World::healthy();
-    for _ in 0..20 {
-        world.flap(&[RING], 20, 0);
-        world.is_off[N2] = true;
-        world.run(60);
-        world.start(N2);
-        world.run(600);
-    }
-    let mails = world.mailboxes[N2].mails.iter().flat_map(records);
-    let alarms = mails.filter(|record| record["event"] == "health-changed");
-    assert_eq!(alarms.count(), 5);
 }
 
 #[test]

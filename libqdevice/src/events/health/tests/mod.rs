@@ -4,6 +4,7 @@ mod histories;
 mod mail;
 mod mailbox;
 mod memory;
+mod repeats;
 mod sight;
 mod situations;
 mod truth;

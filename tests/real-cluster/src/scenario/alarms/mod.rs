@@ -69,7 +69,7 @@ pub(super) fn scenarios() -> Vec<Scenario> {
         .by_name_only(),
         scenario(
             "alarms-drill",
-            "a patching round sends no mail, and the drill is not unstable",
+            "a patching round sends no mail, and the failure after the drill is mailed as usual",
             patching_and_drill,
         )
         .by_name_only(),
@@ -269,7 +269,9 @@ fn patching_and_drill(site: &mut Site<'_>) -> Result<()> {
     site.expect_mails(50, SPLIT)?;
     site.cluster.heal()?;
     site.wait_until_safe()?;
-    site.expect_mails(150, [CLEAR; 3])
+    site.expect_mails(150, [CLEAR; 3])?;
+    site.cut_power(N1)?;
+    site.expect_mails(50, [NONE, DEATH, DEATH])
 }
 
 fn flap(site: &Site<'_>, times: usize, down: u64, up: u64) -> Result<()> {
