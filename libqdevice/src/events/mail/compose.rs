@@ -1,6 +1,6 @@
 //! Writes a mail. Its size is limited, because the hook receives it in environment variables.
 
-use super::message::{HOUR, MINUTE, Message};
+use super::message::{HOUR, MINUTE, Message, in_words};
 use super::rate_limit::PAUSE;
 use super::topic::Topic;
 use crate::events::health::Course;
@@ -22,6 +22,8 @@ pub(super) struct Cluster<'a> {
     pub(super) name: &'a str,
     pub(super) topic: &'a Topic,
     pub(super) open: Vec<(Problem, Course)>,
+    /// A time by which all of these problems had begun.
+    pub(super) began_by: Option<u64>,
     pub(super) level: HealthLevel,
     /// The problems for which the mail is a new alarm.
     pub(super) raised: BTreeSet<Problem>,
@@ -48,7 +50,12 @@ impl Cluster<'_> {
     }
 
     fn paragraph(&self, now: u64, state: &Message) -> String {
-        let mut lines = vec![dated(now, state)];
+        let mut lines = Vec::new();
+        let age = self.began_by.map_or(0, |at| now.saturating_sub(at));
+        if age >= 2 * MINUTE {
+            lines.push(format!("This began at least {} ago:", in_words(age)));
+        }
+        lines.push(dated(now, state));
         // An event that has just happened needs no history.
         if self.topic.unsent().any(|news| *news != state.brief()) {
             lines.push(format!("Since the last mail about cluster {}:", self.name));

@@ -76,16 +76,19 @@ impl Message {
         }
     }
 
-    /// Returns the age in words, such as `3 hours`.
     pub(super) fn age(&self, now: u64) -> String {
-        let age = now.saturating_sub(self.at);
-        for (unit, name) in [(DAY, "days"), (HOUR, "hours"), (MINUTE, "minutes")] {
-            if age >= 2 * unit {
-                return format!("{} {name}", age / unit);
-            }
-        }
-        format!("{} s", age / 1_000)
+        in_words(now.saturating_sub(self.at))
     }
+}
+
+/// Returns a duration in words, such as `3 hours`. It is rounded down.
+pub(super) fn in_words(duration: u64) -> String {
+    for (unit, name) in [(DAY, "days"), (HOUR, "hours"), (MINUTE, "minutes")] {
+        if duration >= 2 * unit {
+            return format!("{} {name}", duration / unit);
+        }
+    }
+    format!("{} s", duration / 1_000)
 }
 
 /// Limits a text to a length that suits the subject line.

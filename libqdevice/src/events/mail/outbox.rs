@@ -40,6 +40,7 @@ pub struct Outbox {
 struct Listed {
     name: String,
     open: Vec<(Problem, Course)>,
+    began_by: Option<u64>,
     level: HealthLevel,
     raised: BTreeSet<Problem>,
 }
@@ -290,6 +291,7 @@ impl Outbox {
         let listed = due.into_iter().map(|one| Listed {
             name: one.name.to_owned(),
             open: one.open,
+            began_by: one.began_by,
             level: one.level,
             raised: one.raised,
         });
@@ -330,6 +332,7 @@ impl Outbox {
             let is_last = |problem| limit.is_some_and(|it| it.is_reached_by(clock, problem));
             clusters.push(Cluster {
                 open,
+                began_by: tracker.and_then(|it| topic.began_by(now, clock, it)),
                 level,
                 reaches_limit: raised.iter().any(is_last),
                 raised,
@@ -380,7 +383,7 @@ impl Outbox {
                 limit.on_delivered(clock, one.level, one.raised);
             }
             let topic = topics.entry(one.name).or_default();
-            topic.on_delivered(clock, next_mail, one.open);
+            topic.on_delivered(clock, next_mail, one.open, one.began_by);
         }
         limits.retain(|_, limit| limit.forget(clock));
         self.contents.notices.on_delivered(next_mail);

@@ -22,6 +22,9 @@ pub(super) struct Topic {
     mailed: Vec<(Problem, Course)>,
     /// `None` unless the last delivered mail has left a problem open.
     remind_at: Option<u64>,
+    /// A time by which all mailed problems had begun. A tracker forgets that at a restart.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    began_by: Option<u64>,
 }
 
 impl Topic {
@@ -122,18 +125,42 @@ impl Topic {
             .collect()
     }
 
+    /// Returns a time by which all open problems had begun. `None` if none is open.
+    ///
+    /// `clock` is `now` on the clock of the outbox.
+    pub(super) fn began_by(&self, now: Time, clock: u64, tracker: &Tracker) -> Option<u64> {
+        let changed_at = tracker
+            .current(now)
+            .iter()
+            .map(|it| it.changed_at())
+            .max()?;
+        let observed = clock.saturating_sub(now.since(changed_at));
+        match self.began_by {
+            Some(mailed) if self.raised(&tracker.current_problems(now)).is_empty() => {
+                Some(mailed.min(observed))
+            }
+            Some(_) | None => Some(observed),
+        }
+    }
+
     pub(super) fn forget_closed(&mut self, tracker: &Tracker) {
         self.mailed.retain(|(problem, _)| tracker.is_open(problem));
     }
 
     /// Handles the delivery of a mail that has listed the `open` problems. News for `next_mail` has arrived while it was on its way.
-    pub(super) fn on_delivered(&mut self, now: u64, next_mail: u64, open: Vec<(Problem, Course)>) {
+    pub(super) fn on_delivered(
+        &mut self,
+        now: u64,
+        next_mail: u64,
+        open: Vec<(Problem, Course)>,
+        began_by: Option<u64>,
+    ) {
         let had_news =
             open != self.mailed || self.unsent.iter().any(|(mail, _)| *mail != next_mail);
         let pause = if had_news { DAY } else { WEEK };
         self.unsent.retain(|(mail, _)| *mail == next_mail);
         self.remind_at = (!open.is_empty()).then_some(now + pause);
-        self.mailed = open;
+        (self.mailed, self.began_by) = (open, began_by);
         // A delivered alarm is not needed again, because a reminder gets a new text.
         let is_delivered = self.unsent.is_empty();
         self.latest

@@ -251,16 +251,36 @@ fn reminder_follows_after_a_day_and_then_weekly() {
     world.shut_down(N1);
     world.run(890);
     assert_eq!(world.mails(), NONE);
-    for days in [1, 7] {
+    let expect_age = |world: &World, age: &str| {
+        for host in [N2, ARBITER] {
+            let text = &world.mailboxes[host].mails[0].text;
+            let start = format!("This began at least {age} ago:\nCluster K");
+            assert!(text.starts_with(&start), "{text}");
+        }
+    };
+    for (days, age) in [(1, "15 minutes"), (7, "24 hours")] {
         world.run(120);
+        expect_age(&world, age);
         assert_eq!(world.mails(), ["", STOPPED, STOPPED]);
         world.start(N2);
         world.run(days * DAY - 120);
         assert_eq!(world.mails(), NONE);
     }
     world.run(120);
+    expect_age(&world, "8 days");
     assert_eq!(world.mails(), ["", STOPPED, STOPPED]);
     assert_eq!(world.events.map(|events| events.len()), [0, 1, 1]);
+}
+
+#[test]
+fn new_problem_does_not_inherit_an_age() {
+    let mut world = World::healthy();
+    world.is_off[N1] = true;
+    world.run(600);
+    world.flap(&[N2], 60, 0);
+    let mails = &world.mailboxes[N2].mails;
+    assert!(mails.len() > 1);
+    assert!(mails.iter().all(|mail| mail.text.starts_with("Cluster K")));
 }
 
 #[test]
