@@ -57,7 +57,7 @@ UNIT
 # These read the disk of a machine, which may be off. A signal ClientRejected shows as "rejected".
 # Restarts are counted separately, because the speed of the boot decides whether they share a mail with the all-clear.
 restarts_of() { grep -ho '"event":"unplanned-restart"' "$SB_DIR/$1"/upper/var/mail/* | sed 's/.*/restart/' | xargs; }
-mails_of() { cat "$SB_DIR/$1"/upper/var/mail/* 2>/dev/null | sed -n -e '/: unplanned-restart$/d' -e 's/^Subject: corosync-.* //p' | tr -d '()' | xargs; }
+mails_of() { cat "$SB_DIR/$1"/upper/var/mail/* 2>/dev/null | sed -n -e '/(unplanned-restart)$/d' -e 's/^Subject: corosync-.* //p' | tr -d '()' | xargs; }
 signals_of() {
     sed -n -e 's/.*"HealthChanged".*"data":\["trial","[a-z]*","\([a-z]*\)".*/\1/p' -e 's/.*"ClientRejected".*/rejected/p' \
         "$SB_DIR/$1/upper/var/log/signals" | xargs

@@ -52,7 +52,7 @@ impl Notices {
             } else {
                 now
             };
-        let message = Message::new(now, record);
+        let message = message(now, record);
         // The oldest notices are kept, so that a crash loop cannot displace them.
         if self.unsent.len() >= MAX_UNSENT {
             self.unsent.remove(MAX_UNSENT / 2);
@@ -105,6 +105,33 @@ impl Notices {
     pub(super) fn on_delivered(&mut self, next_mail: u64) {
         self.unsent.retain(|notice| notice.first_mail == next_mail);
     }
+}
+
+/// Returns the texts of a notice. Its subject ends with the name of the event, for mail filters.
+#[expect(clippy::wildcard_enum_match_arm, reason = "no other event is a notice")]
+fn message(now: u64, record: &Record) -> Message {
+    let (mut message, kind) = (Message::new(now, record), &record.event.kind);
+    let words = match kind {
+        EventKind::UnplannedRestart => {
+            // The mail waits, so its own date is later.
+            let time = time_of_day(record.at_ms);
+            message.text = Some(format!("{time}: {}", record.event));
+            "restarted without a clean stop"
+        }
+        EventKind::ForceChanged if record.event.reason.is_some() => "the vote is no longer forced",
+        EventKind::ForceChanged => "an administrator has forced the vote",
+        EventKind::CertificateExpiring { .. } => "a certificate needs to be renewed",
+        EventKind::CertificatesKept { .. } => "cannot reload the certificates",
+        _ => return message,
+    };
+    message.summary = format!("{words} ({})", kind.name());
+    message
+}
+
+/// Formats milliseconds since 1970, as in `09:05:00 UTC`.
+fn time_of_day(at_ms: u64) -> String {
+    let (hour, minute) = (at_ms % DAY / HOUR, at_ms % HOUR / MINUTE);
+    format!("{hour:02}:{minute:02}:{:02} UTC", at_ms % MINUTE / 1_000)
 }
 
 /// Time for which a restart waits, so that it can share a mail with the all-clear that usually follows.

@@ -170,6 +170,25 @@ fn unplanned_restart_is_reported_once() {
 }
 
 #[test]
+fn unplanned_restart_is_explained_with_its_time() {
+    // The clock of the world starts at 08:00:00 UTC, a minute before the cluster is healthy.
+    let mut world = World::healthy();
+    world.is_off[N1] = true;
+    world.run(5);
+    world.start(N1);
+    world.run(40);
+    let mail = &world.mailboxes[N1].mails[0];
+    assert_eq!(
+        mail.subject,
+        "restarted without a clean stop (unplanned-restart)"
+    );
+    assert!(
+        mail.text.starts_with("08:01:05 UTC: This daemon"),
+        "{mail:?}"
+    );
+}
+
+#[test]
 fn crash_loop_is_mailed_less_and_less_often() {
     let mut world = World::healthy();
     for _ in 0..DAY / 120 {

@@ -206,7 +206,7 @@ impl<'a> Site<'a> {
         for (place, checked) in HOSTS.into_iter().zip(self.checked) {
             let mailbox = self.host(place)?.read(MAILBOX)?;
             let subjects = mailbox.lines().filter(|line| {
-                line.starts_with("Subject: ") && !line.ends_with(": unplanned-restart")
+                line.starts_with("Subject: ") && !line.ends_with("(unplanned-restart)")
             });
             all.push(subjects.skip(checked).map(str::to_owned).collect());
         }
