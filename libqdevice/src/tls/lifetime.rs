@@ -1,6 +1,6 @@
 use super::peer_check::shown_name;
 use crate::certs::{
-    Anchors, Credential, Description, Role, Side, certified_names, renewal_command,
+    Anchors, Credential, Description, Role, Side, certified_names, renewal_command, shell_word,
 };
 use crate::report::{Certificate, Moment};
 use openssl::asn1::{Asn1Time, Asn1TimeRef};
@@ -95,10 +95,20 @@ impl Lifetime {
         Ok(Some(format!("{what}: {}", self.remedy())))
     }
 
+    /// Returns the command that the guide teaches. It finds the daemon's database by itself.
     fn remedy(&self) -> String {
+        const RENEW: &str = "corosync-qnetd-tool certs renew";
         let names = certified_names(&self.certificate);
         let name = names.last().map(|name| String::from_utf8_lossy(name));
-        renewal_command(self.role, self.side, name.as_deref().unwrap_or("NAME"))
+        let name = name.as_deref().unwrap_or("NAME");
+        match self.role {
+            Role::Authority => renewal_command(self.role, self.side, name),
+            Role::Server => format!("run {RENEW} on the arbiter host"),
+            Role::Cluster => format!(
+                "run {RENEW} {} on the arbiter host, then run the printed command on every node",
+                shell_word(name)
+            ),
+        }
     }
 }
 
@@ -106,6 +116,24 @@ impl Lifetime {
 mod tests {
     use super::*;
     use crate::certs::{Authority, KeyKind, generate_key};
+
+    #[test]
+    fn proposes_certs_renew() {
+        let key = generate_key(KeyKind::P256).unwrap();
+        let authority = Authority::new(key, chrono::DateTime::UNIX_EPOCH).unwrap();
+        for side in [Side::Server, Side::Node] {
+            let remedy = |role| Lifetime::of(authority.certificate(), role, side).remedy();
+            assert_eq!(
+                remedy(Role::Server),
+                "run corosync-qnetd-tool certs renew on the arbiter host"
+            );
+            assert_eq!(
+                remedy(Role::Cluster),
+                "run corosync-qnetd-tool certs renew 'QNet CA' on the arbiter host, then run the \
+                 printed command on every node"
+            );
+        }
+    }
 
     #[test]
     fn warns_30_days_before_expiry() {
