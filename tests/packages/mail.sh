@@ -192,7 +192,7 @@ lost_node() {
 
 # Reboots each machine as the guide says. The hosts are away for long enough that hooks and D-Bus learn of it.
 patch_day() {
-    local name
+    local name begin
     for name in node1 node2 server; do
         "$here/sysboot.sh" down $name
         sleep 25
@@ -202,6 +202,15 @@ patch_day() {
         sleep 15
     done
     announces "a patch day" '||' 'degraded ok degraded ok|degraded ok degraded ok|degraded ok degraded ok'
+
+    begin=$SECONDS
+    loses_power node1 2
+    tries=120 soon "a power failure straight after it is mailed" has_news mails 'degraded||degraded'
+    check "that took $((SECONDS - begin)) s, at most a minute" test $((SECONDS - begin)) -le 60
+    boots node1
+    announces "node1 returns" 'degraded ok||degraded ok'
+    tries=120 soon "and reports its restart" last_mail_says node1 'restarted without a clean stop'
+    forget_news
 }
 
 node_does_not_return() {
