@@ -44,6 +44,8 @@ pub struct ClientConfig {
     pub sync_timeout: Millis,
     /// Time that corosync needs to start a new ring after losing the token. This is the sum of `totem.token` and `totem.consensus`.
     pub ring_time: Millis,
+    /// Whether `totem.transport` is knet, which disables a link that works in only one direction.
+    pub has_knet: bool,
     /// Votes of the device: `quorum.device.votes`.
     pub device_votes: Option<u32>,
     /// `quorum.expected_votes`, unless corosync would ignore it at startup.
@@ -168,6 +170,7 @@ impl ClientConfig {
             timeout: timeouts.normal,
             sync_timeout: timeouts.sync,
             ring_time: ring_time(cmap),
+            has_knet: matches!(cmap.bytes("totem.transport"), None | Some(b"knet")),
             tls: tls(cmap)?,
             host,
             has_several_servers: servers > 1,

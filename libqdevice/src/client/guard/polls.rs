@@ -114,7 +114,7 @@ impl Polls {
     pub(super) fn on_poll(&mut self, now: Time, vote: Vote, local: &Local) {
         self.record(now, vote);
         let is_alone = local.membership.forming && local.membership.nodes.len() == 1;
-        if vote == Vote::Nack && is_alone && !local.has_diskless_sbd {
+        if vote == Vote::Nack && is_alone && local.config.has_knet && !local.has_diskless_sbd {
             self.withdrawn_alone_at.get_or_insert(now);
         } else {
             self.withdrawn_alone_at = None;
@@ -173,6 +173,9 @@ impl Polls {
 ///
 /// Such a ring waits for no other daemon, so it completes within milliseconds of the poll unless a
 /// broken link keeps interrupting it. The notification may then never come, and Proxmox VE would
-/// reset the winners while they wait. The limit does not apply beside diskless SBD, which only
-/// resets this node once it has been notified.
+/// reset the winners while they wait.
+///
+/// The limit does not apply beside diskless SBD, which only resets this node once it has been
+/// notified. Nor does it apply without knet: a one-way fault then interrupts the rings too, but the
+/// notification does arrive with a later ring.
 const LONE_RING_WAIT: Millis = Millis(2_000);

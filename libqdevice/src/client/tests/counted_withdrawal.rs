@@ -143,6 +143,15 @@ fn lone_ring_keeps_waiting_beside_diskless_sbd() {
 }
 
 #[test]
+fn lone_ring_keeps_waiting_without_knet() {
+    let mut bench = serving(server_with_leases());
+    bench.config_mut().has_knet = false;
+    bench.membership(NEXT_RING, &[1]);
+    bench.receive(vote_info(2, Vote::Nack, NEXT_RING));
+    assert_confirms_after(&mut bench, 2, 20_000);
+}
+
+#[test]
 fn repeated_nack_does_not_restart_lone_wait() {
     let mut bench = excluded(false);
     bench.wait_with_server(1_500);

@@ -7,7 +7,7 @@ use super::partitions::{wait_for_no_quorum, wait_for_service};
 use super::{Outcome, Scenario, Stage, only_ours};
 use crate::clock::Moment;
 use crate::cluster::{Cluster, EVENT_TIMEOUT, Place};
-use crate::conf::{Conf, Device, Transport};
+use crate::conf::{Conf, Device, Heuristics, Transport};
 use crate::interrupt;
 use crate::overlap::time_without_service;
 use crate::quorum_status::QuorumStatus;
@@ -39,6 +39,14 @@ pub(super) fn scenarios() -> Vec<Scenario> {
         "a new ring completes straight after a poll that changes nothing, although corosync holds the token",
         only_ours(held_token),
     )];
+    for transport in Transport::ALL {
+        let scenario = Scenario::new(
+            format!("one-way-loser-{transport}"),
+            "only node 1 does not hear node 2, which loses its quorum before node 1 serves",
+            only_ours(move |stage| unheard_loser(stage, transport)),
+        );
+        scenarios.push(scenario.by_name_only());
+    }
     for (name, about, play) in cases {
         for transport in Transport::ALL {
             let play = only_ours(move |stage| with_two_nodes(stage, transport, play));
@@ -116,6 +124,31 @@ fn unheard(cluster: &mut Cluster, outcome: &mut Outcome) -> Result<()> {
     // The first ring usually ends before the arbiter has replied.
     ensure!(idle < RING * 2, "nobody served for {idle:?}");
     Ok(())
+}
+
+/// The heuristics delay the NACK until an attempt to merge has interrupted the ring of node 2.
+fn unheard_loser(stage: &Stage<'_>, transport: Transport) -> Result<Outcome> {
+    let mut conf = Conf::with_default_times(2);
+    conf.transport = transport;
+    conf.device.heuristics = Some(Heuristics {
+        mode: "sync",
+        timeout: Duration::from_secs(5),
+        interval: Duration::from_secs(30),
+        commands: vec!["/bin/sleep 0.7".to_owned()],
+    });
+    stage.with_cluster(conf, |cluster, outcome| {
+        cluster.boot()?;
+        let cut = cluster.cut_one_way(&[Place::Node(2)], &[Place::Node(1)])?;
+        let out = wait_for_no_quorum(cluster, &[2])?;
+        let served = wait_for_service(cluster, &[1])?;
+        outcome.add("node 2 out", out.since(cut));
+        let overlap = out.since(served);
+        ensure!(
+            overlap < Duration::from_millis(300),
+            "node 2 claimed quorum for {overlap:?} while node 1 served"
+        );
+        Ok(())
+    })
 }
 
 fn drill(cluster: &mut Cluster, outcome: &mut Outcome) -> Result<()> {
