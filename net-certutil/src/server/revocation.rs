@@ -333,9 +333,11 @@ fn select_in_file(file: &Path, entries: &[Entry], now: DateTime<Utc>) -> Result<
     }
     let mut authorities = entries.iter().filter(|one| one.role == Role::Authority);
     if !authorities.any(|authority| issued_by(&certificate, &authority.certificate)) {
-        return Err(Failure::failed(
-            "The certificate was issued by a different CA, so the arbiter already rejects it",
-        ));
+        return Err(Failure::failed(format!(
+            "The certificate was issued by a different CA. If that is an intermediate CA below the \
+             arbiter's CA, revoke the certificate with --fingerprint {}",
+            entry.fingerprint
+        )));
     }
     Ok(Selected::of(&entry, entries)?)
 }

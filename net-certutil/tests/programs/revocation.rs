@@ -86,7 +86,7 @@ fn rejects_revoking_other_certificates() {
         (
             &["-c", "/etc/corosync/other"],
             1,
-            "The certificate was issued by a different CA",
+            "issued by a different CA. If that is an intermediate CA",
         ),
         (&["-c", "/absent"], 2, "Can't open certificate file /absent"),
         (&[], 2, "You have to specify what to revoke"),
