@@ -5,7 +5,8 @@
 # The nodes are the group "cluster". cluster_name is totem.cluster_name in corosync.conf. Ansible must reach the arbiter
 # as the host qnetd. Run it again after you have added a node: the other nodes stay as they are.
 #
-# For an odd number of nodes, add --algorithm lms to the command join below.
+# An odd number of nodes rarely needs a device: see "What to choose" in docs/guide/concepts.md.
+# If yours does, add --algorithm lms to the command join below.
 #
 # Further variables:
 #   qnetd_address       the address at which the nodes reach the arbiter, if that is not qnetd
