@@ -4,12 +4,12 @@
 
 use super::administrator::{section, shell, steps};
 use super::partitions::{wait_for_no_quorum, wait_for_service};
-use super::{Outcome, Scenario, Stage, only_ours};
+use super::{Outcome, Scenario, Stage, only_ours, time_beside_service};
 use crate::clock::Moment;
 use crate::cluster::{Cluster, EVENT_TIMEOUT, Place};
 use crate::conf::{Conf, Device, Heuristics, Transport};
 use crate::interrupt;
-use crate::overlap::time_without_service;
+use crate::overlap::{Ring, time_without_service};
 use crate::quorum_status::QuorumStatus;
 use anyhow::{Context as _, Result, ensure};
 use std::time::Duration;
@@ -130,21 +130,27 @@ fn unheard(cluster: &mut Cluster, outcome: &mut Outcome) -> Result<()> {
 fn unheard_loser(stage: &Stage<'_>, transport: Transport) -> Result<Outcome> {
     let mut conf = Conf::with_default_times(2);
     conf.transport = transport;
+    conf.token = Duration::from_secs(10);
     conf.device.heuristics = Some(Heuristics {
         mode: "sync",
         timeout: Duration::from_secs(5),
         interval: Duration::from_secs(30),
-        commands: vec!["/bin/sleep 0.7".to_owned()],
+        commands: vec!["/bin/sleep 2.5".to_owned()],
     });
     stage.with_cluster(conf, |cluster, outcome| {
         cluster.boot()?;
-        let cut = cluster.cut_one_way(&[Place::Node(2)], &[Place::Node(1)])?;
-        let out = wait_for_no_quorum(cluster, &[2])?;
-        let served = wait_for_service(cluster, &[1])?;
-        outcome.add("node 2 out", out.since(cut));
-        let overlap = out.since(served);
+        // In about half of the attempts, that ring ends before votequorum has announced it.
+        for _ in 0..3 {
+            cluster.cut_one_way(&[Place::Node(2)], &[Place::Node(1)])?;
+            wait_for_no_quorum(cluster, &[2])?;
+            wait_for_service(cluster, &[1])?;
+            cluster.heal()?;
+            cluster.wait_for_all_votes()?;
+        }
+        let overlap = time_beside_service(cluster, Ring::Forming);
+        outcome.add("overlap", overlap);
         ensure!(
-            overlap < Duration::from_millis(300),
+            overlap < Duration::from_secs(1),
             "node 2 claimed quorum for {overlap:?} while node 1 served"
         );
         Ok(())
