@@ -44,7 +44,7 @@ pub use judgement::{
     BROKEN_LINK_FIX, CANCEL_WAIT, ClusterDiagnosis, RENAME_CLUSTER, check_take_over,
     cluster_condition, diagnose, judge, node_condition, same_on_all_nodes,
 };
-pub(crate) use problem::Problem;
+pub use problem::Problem;
 pub use quorum::{QuorumView, VoterReport};
 pub use server::{
     Certificate, Clients, ClusterList, ClusterReport, ConfiguredNode, Counts, Disconnects, Failure,

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 /// A problem with its subject. Messages list problems in this order, and stored files have these names.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub(crate) enum Problem {
+pub enum Problem {
     /// Nodes are missing, and this server is rejecting clients of their cluster.
     ClientRejected,
     /// No node of the cluster is connected to this server.
@@ -32,7 +32,7 @@ pub(crate) enum Problem {
 
 impl Problem {
     /// Returns the word for this problem in the JSON of an event.
-    pub(crate) const fn word(&self) -> &'static str {
+    pub const fn word(&self) -> &'static str {
         match self {
             Self::ClientRejected => "client-rejected",
             Self::ClusterLost => "cluster-lost",

@@ -1,12 +1,16 @@
 //! Runs many simulations with `cargo run --profile campaign -p sim -- --worlds 100000`. `-- --seed 17` shows one.
 
 use clap::{Args, Parser};
-use sim::{Budgets, Extra, Findings, Flaw, Limit, Plan, World, judge, scenarios, simulate_all};
+use sim::{
+    Audit, Budgets, Extra, Findings, Flaw, Limit, Plan, Survey, World, judge, scenarios,
+    simulate_all,
+};
 use std::num::NonZeroUsize;
 use std::process::ExitCode;
 
 /// Simulates clusters. By default, settings, programs, faults and the steps of administrators are all random.
 #[derive(Parser)]
+#[expect(clippy::struct_excessive_bools, reason = "options of the command line")]
 struct Cli {
     /// Number of worlds
     #[arg(long, default_value_t = 2_000, conflicts_with = "one")]
@@ -35,6 +39,9 @@ struct Cli {
     /// Also shows all events of the scenario
     #[arg(long, requires = "scenario")]
     log: bool,
+    /// Checks what the daemons say about their cluster, instead of the votes
+    #[arg(long, conflicts_with_all = ["limit", "scenario", "has_c_programs", "Kind"])]
+    statements: bool,
     #[command(flatten, next_help_heading = "Kinds of worlds with default settings")]
     kind: Kind,
 }
@@ -102,6 +109,10 @@ fn main() -> ExitCode {
     let cli = Cli::parse();
     let has_passed = if let Some(name) = &cli.scenario {
         show_scenarios(name, &cli)
+    } else if let (true, Some(seed)) = (cli.statements, cli.seed) {
+        show_statements(Plan::with_outages(seed), &cli)
+    } else if cli.statements {
+        survey_statements(&cli)
     } else if let Some(limit) = cli.limit {
         show(&limit.world())
     } else if let Some(seed) = cli.seed {
@@ -217,4 +228,51 @@ fn show(plan: &Plan) -> bool {
         println!("{at:>7}  VIOLATION {violation}");
     }
     outcome.violation.is_none()
+}
+
+/// Prints a small world for each kind of false statement. Returns whether there is none.
+fn survey_statements(cli: &Cli) -> bool {
+    let survey = Survey::of(cli.from..cli.from + cli.worlds, cli.threads.get());
+    for (kind, seeds) in &survey.wrong {
+        let plans = seeds.iter().map(|seed| Plan::with_outages(*seed));
+        let Some(plan) = plans.min_by_key(|plan| plan.faults.len()) else {
+            continue;
+        };
+        let plan = plan.shrunk_to_statement(kind);
+        println!("seed {}: {kind}, in {} worlds", plan.seed, seeds.len());
+        println!("  {}", Audit::of(&plan).wrong[kind]);
+        println!(
+            "  {} nodes, {} servers, {}, token {}",
+            plan.nodes,
+            plan.servers,
+            plan.algorithm.title(),
+            plan.token
+        );
+        for fault in &plan.faults {
+            println!(
+                "  {:>7} for {:>6} {:?}",
+                fault.at, fault.duration, fault.kind
+            );
+        }
+    }
+    println!("No daemon has said: {:?}", survey.unreached);
+    println!(
+        "{} simulations, {} kinds of violations",
+        cli.worlds,
+        survey.wrong.len()
+    );
+    survey.wrong.is_empty()
+}
+
+/// Prints the events and statements of a world. Returns whether all statements are true.
+fn show_statements(mut plan: Plan, cli: &Cli) -> bool {
+    if let (Some(kind), false) = (Audit::of(&plan).wrong.keys().next(), cli.whole) {
+        plan = plan.shrunk_to_statement(kind);
+    }
+    let audit = Audit::traced(&plan);
+    print!("{plan}");
+    for line in &audit.trace {
+        println!("{line}");
+    }
+    audit.wrong.is_empty()
 }

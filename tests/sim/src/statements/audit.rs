@@ -1,0 +1,322 @@
+//! Runs one world, and checks what its daemons show and send.
+
+use super::claim::{Allowance, Channel, Claim, Setting, Speaker, bad, seen};
+use super::daemons::{ArbiterDaemon, NodeDaemon, quorum_view};
+use super::missed::{Announced, QUIET, missed};
+use super::phrases;
+use super::sentence::{Named, Text};
+use super::tap::{News, Tap};
+use super::truth::{History, Truth};
+use super::verdict;
+use crate::flaw::Flaw;
+use crate::plan::Plan;
+use crate::world::World;
+use libqdevice::base::NodeId;
+use libqdevice::events::Event;
+use libqdevice::report::{
+    ClusterDiagnosis, HealthLevel, HealthState, Prediction, cluster_condition, judge,
+    node_condition,
+};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Time between two looks at all daemons, in milliseconds. It is no multiple of their timers.
+const TICK: u64 = 2_300;
+/// Takes the place of [`TICK`] once the daemons have had the time to notice the last change.
+const SLOW_TICK: u64 = 23_000;
+
+/// The result of one world.
+#[derive(Debug, Default)]
+pub struct Audit {
+    /// The first false statement or omission of each kind, with its time and its whole text.
+    pub wrong: BTreeMap<String, String>,
+    /// The phrases that some daemon has used.
+    pub reached: BTreeSet<&'static str>,
+    /// The events of the world and the statements of its daemons. Empty unless it was traced.
+    pub trace: Vec<String>,
+}
+
+pub(super) struct Auditor {
+    world: World,
+    allowance: Allowance,
+    history: History,
+    nodes: Vec<NodeDaemon>,
+    arbiters: Vec<ArbiterDaemon>,
+    /// The last health event of each daemon.
+    events: BTreeMap<Speaker, Text>,
+    /// The last text that each daemon has shown, for the trace.
+    shown: BTreeMap<Speaker, String>,
+    claims: Vec<Claim>,
+    /// The claims of each text so far, because a daemon mostly repeats itself.
+    found: BTreeMap<(Speaker, String), Vec<(Claim, Named)>>,
+    audit: Audit,
+}
+
+impl Auditor {
+    pub(super) fn new(plan: &Plan, prepare: fn(World) -> World) -> Self {
+        let mut world = prepare(World::new(plan, Flaw::None));
+        world.tap = Some(Tap::default());
+        let nodes = (0..plan.nodes).map(|node| NodeDaemon::new(&world, node));
+        Self {
+            allowance: Allowance::of(plan),
+            history: History::default(),
+            nodes: nodes.collect(),
+            arbiters: (0..plan.servers).map(ArbiterDaemon::new).collect(),
+            events: BTreeMap::new(),
+            shown: BTreeMap::new(),
+            claims: phrases::all(),
+            found: BTreeMap::new(),
+            audit: Audit::default(),
+            world,
+        }
+    }
+
+    /// Plays the plan until the cluster has been quiet for long, and then tests the verdict.
+    pub(super) fn run(mut self) -> Audit {
+        let settling = 2 * self.allowance.full;
+        self.run_until(self.world.plan.faults_end + settling + QUIET);
+        if let Some((node, prediction)) = self.choose_prediction() {
+            verdict::cause(&mut self.world, &prediction.failure);
+            self.run_until(self.world.now + settling + self.world.plan.sync_timeout);
+            if !verdict::has_come_true(&self.world, &prediction) {
+                let text = format!("{prediction:?}");
+                self.fail(Speaker::Node(node), "a prediction is wrong", &text);
+            }
+        }
+        self.audit.trace = self.world.take_trace();
+        self.audit
+    }
+
+    /// The forecast assumes that absent nodes are down, so only such a ring can be tested.
+    fn choose_prediction(&mut self) -> Option<(usize, Prediction)> {
+        let world = &self.world;
+        let [members] = &world.partitions[..] else {
+            return None;
+        };
+        let number = usize::try_from(world.plan.seed % 840).ok()?;
+        let node = members[number % members.len()];
+        let (report, _) = self.nodes[node].update(world)?;
+        let view = quorum_view(world, node, report.heading.clone());
+        let rows = verdict::predictions(&report, &view);
+        let row = rows.get(number / members.len() % rows.len().max(1))?;
+        Some((node, row.clone()))
+    }
+
+    fn run_until(&mut self, end: u64) {
+        let mut looked_at = self.world.now;
+        while self.world.now < end {
+            let is_calm = looked_at > self.history.changed_at() + self.allowance.full;
+            let tick = looked_at + if is_calm { SLOW_TICK } else { TICK };
+            let of_nodes = self.nodes.iter().map(|one| one.due_at(&self.world));
+            let of_arbiters = self.arbiters.iter().map(|one| one.due_at(&self.world));
+            let due = of_nodes.chain(of_arbiters).flatten().fold(tick, u64::min);
+            self.world.step(due);
+            self.listen();
+            let is_tick = self.world.now >= tick;
+            if is_tick {
+                looked_at = self.world.now;
+            }
+            let now = self.world.now;
+            let is_due = |at: Option<u64>| is_tick || at.is_some_and(|at| at <= now);
+            for node in 0..self.nodes.len() {
+                if is_due(self.nodes[node].due_at(&self.world)) {
+                    self.check_node(node, is_tick);
+                }
+            }
+            for arbiter in 0..self.arbiters.len() {
+                if is_due(self.arbiters[arbiter].due_at(&self.world)) {
+                    self.check_arbiter(arbiter);
+                }
+            }
+        }
+    }
+
+    /// Records the state of the world, and passes its news to the daemons.
+    fn listen(&mut self) {
+        let mut tap = self.world.tap.take().unwrap_or_default();
+        let world = &self.world;
+        self.history.record(world.now, Truth::of(world, &tap));
+        for arbiter in &mut self.arbiters {
+            arbiter.follow_restart(world);
+        }
+        for news in tap.news.drain(..) {
+            match &news {
+                News::OfArbiter(arbiter, notice) => self.arbiters[*arbiter].hear(world, notice),
+                News::Activity(node) | News::Group(node, _) | News::OfNode(node, ..) => {
+                    self.nodes[*node].hear(world, &news);
+                }
+            }
+        }
+        self.world.tap = Some(tap);
+    }
+
+    fn check_node(&mut self, node: usize, is_tick: bool) {
+        let Some((report, events)) = self.nodes[node].update(&self.world) else {
+            return;
+        };
+        let speaker = Speaker::Node(node);
+        for event in &events {
+            self.check_event(speaker, event);
+        }
+        if !is_tick {
+            return;
+        }
+        let view = quorum_view(&self.world, node, report.heading.clone());
+        // The daemon judges without votequorum, and the tool with it.
+        for health in [judge(&report, None), judge(&report, Some(&view))] {
+            self.check_row(speaker, health.state, &health.to_string());
+        }
+        let condition = node_condition(&report);
+        let of_quorum = if report.quorate {
+            seen("quorate", |it| it.has_quorum())
+        } else {
+            seen("no quorum", |it| it.lacks_quorum())
+        };
+        let of_verdict = verdict::claims(&verdict::predictions(&report, &view));
+        let of_level = phrases::of_level(condition.level);
+        for claim in [of_quorum, of_level].into_iter().chain(of_verdict) {
+            let named = Named::default();
+            self.check(speaker, Channel::Shown, claim, named, &condition.text);
+        }
+        self.check_omissions(speaker, condition.cause, self.nodes[node].level());
+    }
+
+    fn check_arbiter(&mut self, arbiter: usize) {
+        let Some((report, event)) = self.arbiters[arbiter].update(&self.world) else {
+            return;
+        };
+        let speaker = Speaker::Arbiter(arbiter);
+        if let Some(event) = &event {
+            self.check_event(speaker, event);
+        }
+        let condition = cluster_condition(report.as_ref());
+        self.check_row(speaker, condition.cause, &condition.text);
+        let found = report.as_ref().map(ClusterDiagnosis::of);
+        let of_level = (phrases::of_level(condition.level), Named::default());
+        for (claim, named) in found.into_iter().flat_map(of_table).chain([of_level]) {
+            self.check(speaker, Channel::Shown, claim, named, &condition.text);
+        }
+        self.check_omissions(speaker, condition.cause, self.arbiters[arbiter].level());
+    }
+
+    fn check_row(&mut self, speaker: Speaker, state: HealthState, text: &str) {
+        if self.shown.get(&speaker).is_none_or(|last| last != text) {
+            self.world.log(|| format!("{speaker} SHOWS {text}"));
+            self.shown.insert(speaker, text.to_owned());
+        }
+        let phrases = self.check_text(speaker, Channel::Shown, text);
+        self.expect_one_of(speaker, &phrases::of_state(state), &phrases, text);
+    }
+
+    fn check_event(&mut self, speaker: Speaker, event: &Event) {
+        let text = event.text.as_deref().unwrap_or_default();
+        let word = event.change.map(|change| change.new);
+        self.world
+            .log(|| format!("{speaker} SENDS {word:?} {text}"));
+        let phrases = self.check_text(speaker, Channel::Sent, text);
+        let mut levels = HealthLevel::ALL.into_iter();
+        if let Some(level) = levels.find(|level| Some(level.word()) == word) {
+            let claim = phrases::of_level(level);
+            self.check(speaker, Channel::Sent, claim, Named::default(), text);
+        }
+        let json = serde_json::to_value(event).expect("an event is plain data");
+        for word in json["problems"].as_array().into_iter().flatten() {
+            let mut claims = phrases::of_problem(&phrases::problem_named(word.as_str()));
+            claims.extend(phrases::of_state(HealthState::Unstable));
+            self.expect_one_of(speaker, &claims, &phrases, text);
+        }
+        self.events.insert(speaker, Text::new(text, speaker.node()));
+    }
+
+    /// Checks all claims in a text. Returns their phrases.
+    fn check_text(&mut self, speaker: Speaker, channel: Channel, text: &str) -> Vec<&'static str> {
+        let entry = self.found.entry((speaker, text.to_owned()));
+        let found = entry.or_insert_with(|| {
+            let text = Text::new(text, speaker.node());
+            let find = |claim: &Claim| {
+                let claim = *claim;
+                let found = text.find(claim.phrase).into_iter();
+                found.map(move |named| (claim, named))
+            };
+            self.claims.iter().flat_map(find).collect()
+        });
+        let found = found.clone();
+        for (claim, named) in &found {
+            self.check(speaker, channel, *claim, *named, text);
+        }
+        found.iter().map(|(claim, _)| claim.phrase).collect()
+    }
+
+    fn expect_one_of(&mut self, speaker: Speaker, claims: &[Claim], found: &[&str], text: &str) {
+        if !claims.iter().any(|claim| found.contains(&claim.phrase)) {
+            self.fail(speaker, "a text has no known phrase", text);
+        }
+    }
+
+    fn check(&mut self, speaker: Speaker, channel: Channel, claim: Claim, of: Named, text: &str) {
+        self.audit.reached.insert(claim.phrase);
+        if !claim.holds(of, &self.setting(speaker, channel)) {
+            let who = speaker.node().map_or("an arbiter", |_| "a node");
+            let verb = match channel {
+                Channel::Shown => "shows",
+                Channel::Sent => "sends",
+            };
+            self.fail(speaker, &format!("{who} {verb} '{}'", claim.phrase), text);
+        }
+    }
+
+    fn check_omissions(&mut self, speaker: Speaker, state: HealthState, level: HealthLevel) {
+        let said = Announced {
+            state,
+            level,
+            event: self.events.get(&speaker),
+        };
+        if let Some(kind) = missed(&self.setting(speaker, Channel::Shown), &said) {
+            self.fail(speaker, kind, &format!("{state:?}, {level:?}"));
+        }
+    }
+
+    const fn setting(&self, speaker: Speaker, channel: Channel) -> Setting<'_> {
+        Setting {
+            history: &self.history,
+            allowance: self.allowance,
+            now: self.world.now,
+            speaker,
+            channel,
+        }
+    }
+
+    fn fail(&mut self, speaker: Speaker, kind: &str, text: &str) {
+        if !self.audit.wrong.contains_key(kind) {
+            self.world.log(|| format!("VIOLATION {kind}"));
+            let how = format!("at {}, {speaker}: {text}", self.world.now);
+            self.audit.wrong.insert(kind.to_owned(), how);
+        }
+    }
+}
+
+/// Returns the claims of the table from which the doctor of an arbiter writes its findings.
+fn of_table(found: ClusterDiagnosis) -> Vec<(Claim, Named)> {
+    let ClusterDiagnosis {
+        missing,
+        apart,
+        without_vote,
+        inquorate,
+        lacks_quorum,
+        split_off,
+    } = found;
+    let all = if lacks_quorum { &inquorate[..] } else { &[] };
+    let rows: [(Claim, &[NodeId]); 6] = [
+        (bad("table: missing", |it| it.is_absent()), &missing),
+        (bad("table: apart", |it| !it.has_arbiter()), &apart),
+        (bad("table: no vote", phrases::lacks_grant), &without_vote),
+        (bad("table: inquorate", |it| it.lacks_quorum()), &inquorate),
+        (bad("table: no quorum", phrases::sees_no_quorum), all),
+        (bad("table: split off", phrases::is_separated), &split_off),
+    ];
+    let named = |ids: &[NodeId]| Named {
+        nodes: Some(ids.iter().map(|id| id.0 as usize - 1).collect()),
+        arbiters: None,
+    };
+    let filled = rows.into_iter().filter(|(_, ids)| !ids.is_empty());
+    filled.map(|(claim, ids)| (claim, named(ids))).collect()
+}

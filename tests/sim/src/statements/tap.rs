@@ -1,0 +1,106 @@
+//! Records what the daemons receive and do, because their health events are built from it.
+
+use crate::node::DeviceInput;
+use crate::world::World;
+use libqdevice::base::{NodeId, Vote};
+use libqdevice::client::{self, Corosync, Link};
+use libqdevice::server;
+use libqdevice::wire::Message;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The record of a world. It has no effect on the run.
+#[derive(Debug, Default)]
+pub(crate) struct Tap {
+    pub(super) news: Vec<News>,
+    /// The open connections on which an arbiter has admitted its node, by their numbers.
+    pub(super) sessions: BTreeMap<u64, Session>,
+    /// The nodes whose last daemon has stopped on request.
+    pub(super) stopped: BTreeSet<usize>,
+}
+
+/// The messages that a connection has carried.
+#[derive(Debug, Default, Clone, Copy)]
+pub(super) struct Session {
+    /// Whether the node has received its admission.
+    pub(super) is_confirmed: bool,
+    /// Whether the last vote that the arbiter has sent is an ACK.
+    pub(super) is_granted: bool,
+}
+
+#[derive(Debug)]
+pub(super) enum News {
+    /// A node has handled something other than an echo.
+    Activity(usize),
+    Group(usize, BTreeSet<NodeId>),
+    /// A notice of a node about the connection with this index.
+    OfNode(usize, usize, client::Notice),
+    OfArbiter(usize, server::Notice),
+}
+
+impl World {
+    pub(crate) fn tap_input(&mut self, node: usize, input: &DeviceInput) {
+        let Some(tap) = &mut self.tap else { return };
+        match input {
+            DeviceInput::Link(_, _, Link::Received(Ok(Message::EchoReply(_)))) => return,
+            DeviceInput::Link(_, number, Link::Received(Ok(Message::InitReply(_)))) => {
+                if let Some(session) = tap.sessions.get_mut(number) {
+                    session.is_confirmed = true;
+                }
+            }
+            DeviceInput::Corosync(Corosync::Group(members)) => {
+                tap.news.push(News::Group(node, members.clone()));
+            }
+            _ => {}
+        }
+        tap.stopped.remove(&node);
+        tap.news.push(News::Activity(node));
+    }
+
+    pub(crate) fn tap_node(&mut self, node: usize, actions: &[(usize, client::Action)]) {
+        let Some(tap) = &mut self.tap else { return };
+        for (slot, action) in actions {
+            match action {
+                client::Action::Tell(notice) => {
+                    tap.news.push(News::OfNode(node, *slot, notice.clone()));
+                }
+                client::Action::Exit { ok: true } | client::Action::LeaveVote(_) => {
+                    tap.stopped.insert(node);
+                }
+                _ => {}
+            }
+        }
+    }
+
+    pub(crate) fn tap_arbiter(&mut self, index: usize, actions: &[server::Action]) {
+        let Some(tap) = &mut self.tap else { return };
+        for action in actions {
+            match action {
+                server::Action::Tell(notice) => {
+                    tap.news.push(News::OfArbiter(index, notice.clone()));
+                }
+                server::Action::Send { peer, message } => tap.note_message(peer.0, message),
+                server::Action::Close { .. } | server::Action::StartTls { .. } => {}
+            }
+        }
+    }
+}
+
+impl Tap {
+    fn note_message(&mut self, number: u64, message: &Message) {
+        let vote = match message {
+            Message::InitReply(reply) if reply.error == Some(0) => {
+                self.sessions.insert(number, Session::default());
+                return;
+            }
+            Message::VoteInfo(reply) | Message::AskForVoteReply(reply) => reply.vote,
+            Message::NodeListReply(reply) => reply.vote,
+            Message::HeuristicsChangeReply(reply) => reply.vote,
+            _ => return,
+        };
+        if let (Some(vote), Some(session)) = (vote, self.sessions.get_mut(&number)) {
+            if vote != Vote::NoChange {
+                session.is_granted = vote == Vote::Ack;
+            }
+        }
+    }
+}

@@ -1,0 +1,274 @@
+//! The state of the world at each moment. Nothing here asks our daemons for their opinion.
+
+use super::tap::Tap;
+use crate::node::Node;
+use crate::plan::FaultKind;
+use crate::world::World;
+use std::ops::Range;
+
+const MAX_NODES: usize = 5;
+const MAX_ARBITERS: usize = 3;
+
+/// A set of nodes or arbiters, which are numbered from 0.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub(super) struct Set(u8);
+
+impl Set {
+    pub(super) const fn has(self, index: usize) -> bool {
+        self.0 >> index & 1 == 1
+    }
+
+    pub(super) fn iter(self) -> impl Iterator<Item = usize> {
+        (0..8).filter(move |index| self.has(*index))
+    }
+}
+
+impl FromIterator<usize> for Set {
+    fn from_iter<I: IntoIterator<Item = usize>>(indexes: I) -> Self {
+        Self(indexes.into_iter().fold(0, |set, index| set | 1 << index))
+    }
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub(super) enum Daemon {
+    Running,
+    /// The process exists, but gets no CPU time.
+    Stalled,
+    /// It has stopped on request.
+    Stopped,
+    /// It has been killed, has lost its power, or has not started yet.
+    #[default]
+    Gone,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+#[expect(clippy::struct_excessive_bools, reason = "independent facts")]
+pub(super) struct Machine {
+    pub(super) is_up: bool,
+    pub(super) daemon: Daemon,
+    /// The part of the network that contains the node.
+    pub(super) part: u8,
+    /// The membership that corosync has last announced.
+    pub(super) ring: Set,
+    /// Whether that membership is complete, and all its nodes still take part in it.
+    pub(super) is_ring_intact: bool,
+    /// Whether applications have last heard that the node is quorate.
+    pub(super) is_quorate: bool,
+    /// Whether votequorum has enough votes, none of which is being withdrawn. Applications may not
+    /// have heard that yet.
+    pub(super) has_enough_votes: bool,
+    pub(super) waits_for_all: bool,
+    /// Whether votequorum has the vote of the device.
+    pub(super) casts: bool,
+    pub(super) fails_heuristics: bool,
+    pub(super) has_full_disk: bool,
+    pub(super) is_congested: bool,
+    pub(super) paths: [Path; MAX_ARBITERS],
+}
+
+/// The way between a node and an arbiter.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+#[expect(clippy::struct_excessive_bools, reason = "independent facts")]
+pub(super) struct Path {
+    /// Whether the network passes packets in both directions, and has not broken the connection.
+    pub(super) is_open: bool,
+    /// Whether the arbiter has a connection on which it has admitted the node, dead or alive.
+    pub(super) is_held: bool,
+    /// Whether that connection works, and both daemons know of it.
+    pub(super) is_connected: bool,
+    /// Whether the last vote that the arbiter has sent on it is an ACK.
+    pub(super) is_granted: bool,
+    /// Whether the node has received an ACK for its ring.
+    pub(super) has_ack: bool,
+    pub(super) has_nack: bool,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub(super) struct Host {
+    pub(super) is_up: bool,
+    pub(super) daemon: Daemon,
+}
+
+/// The world at one moment.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Truth {
+    pub(super) nodes: [Machine; MAX_NODES],
+    pub(super) arbiters: [Host; MAX_ARBITERS],
+    node_count: usize,
+    arbiter_count: usize,
+}
+
+impl Truth {
+    pub(super) fn of(world: &World, tap: &Tap) -> Self {
+        let mut truth = Self {
+            nodes: Default::default(),
+            arbiters: Default::default(),
+            node_count: world.nodes.len(),
+            arbiter_count: world.arbiters.len(),
+        };
+        for (host, arbiter) in truth.arbiters.iter_mut().zip(&world.arbiters) {
+            host.is_up = arbiter.is_reachable();
+            host.daemon = match arbiter.server {
+                Some(_) if arbiter.runs() => Daemon::Running,
+                Some(_) => Daemon::Stalled,
+                None if host.is_up => Daemon::Stopped,
+                None => Daemon::Gone,
+            };
+        }
+        for (index, node) in world.nodes.iter().enumerate() {
+            truth.nodes[index] = Machine::of(node, tap.stopped.contains(&index));
+            truth.nodes[index].is_ring_intact &= world.has_token(index);
+        }
+        truth.add_connections(world, tap);
+        truth
+    }
+
+    fn add_connections(&mut self, world: &World, tap: &Tap) {
+        for (number, link) in &world.links {
+            let Some(session) = tap.sessions.get(number) else {
+                continue;
+            };
+            let do_both_run = self.nodes[link.node].daemon == Daemon::Running
+                && self.arbiters[link.server].daemon == Daemon::Running;
+            let path = &mut self.nodes[link.node].paths[link.server];
+            path.is_open &= !(link.vanished && (link.client_open || link.server_open));
+            if link.server_open {
+                path.is_held = true;
+                path.is_granted = session.is_granted;
+                path.is_connected |= path.is_open
+                    && do_both_run
+                    && link.client_open
+                    && session.is_confirmed
+                    && !link.is_silent();
+            }
+        }
+        for fault in world.plan.faults.iter().filter(|one| one.at == world.now) {
+            if let FaultKind::Reset(node) = fault.kind.of_one() {
+                for arbiter in fault.kind.servers(self.arbiter_count) {
+                    self.nodes[*node].paths[arbiter].is_open = false;
+                }
+            }
+        }
+    }
+
+    pub(super) const fn all_nodes(&self) -> Range<usize> {
+        0..self.node_count
+    }
+
+    pub(super) const fn all_arbiters(&self) -> Range<usize> {
+        0..self.arbiter_count
+    }
+
+    pub(super) const fn is_connected(&self, node: usize, arbiter: usize) -> bool {
+        self.nodes[node].paths[arbiter].is_connected
+    }
+
+    /// Returns the number of arbiters to which a node is connected.
+    pub(super) fn connections(&self, node: usize) -> usize {
+        let arbiters = self.all_arbiters();
+        arbiters.filter(|it| self.is_connected(node, *it)).count()
+    }
+
+    pub(super) fn reaches_majority(&self, node: usize) -> bool {
+        self.connections(node) * 2 > self.arbiter_count
+    }
+
+    /// Whether both daemons run, and nothing is wrong with the network between them.
+    pub(super) fn could_connect(&self, node: usize, arbiter: usize) -> bool {
+        self.nodes[node].daemon == Daemon::Running
+            && self.arbiters[arbiter].daemon == Daemon::Running
+            && self.nodes[node].paths[arbiter].is_open
+    }
+
+    /// Whether two nodes are up, and the network between them works.
+    pub(super) const fn could_meet(&self, one: usize, other: usize) -> bool {
+        let (one, other) = (&self.nodes[one], &self.nodes[other]);
+        one.is_up && other.is_up && one.part == other.part
+    }
+
+    /// Whether two nodes could meet, and each has the other in its ring.
+    pub(super) const fn are_together(&self, one: usize, other: usize) -> bool {
+        self.could_meet(one, other)
+            && self.nodes[one].ring.has(other)
+            && self.nodes[other].ring.has(one)
+    }
+
+    /// Whether all nodes are together and quorate, and have the vote of every arbiter.
+    pub(super) fn is_whole(&self) -> bool {
+        self.all_nodes().all(|index| {
+            let node = &self.nodes[index];
+            let mut paths = node.paths[self.all_arbiters()].iter();
+            node.is_quorate
+                && node.casts
+                && node.is_ring_intact
+                && !node.is_congested
+                && self.are_together(0, index)
+                && paths.all(|path| path.is_connected && path.has_ack)
+        })
+    }
+}
+
+impl Machine {
+    fn of(node: &Node, has_stopped: bool) -> Self {
+        let (is_up, votequorum) = (node.runs(), &node.votequorum);
+        let mut paths = [Path::default(); MAX_ARBITERS];
+        for (arbiter, (path, cuts)) in paths.iter_mut().zip(&node.cuts).enumerate() {
+            path.is_open = *cuts == (0, 0);
+            if let Some(watch) = node.device.watches.get(&arbiter) {
+                path.has_ack = watch.has_ack(votequorum.ring());
+                path.has_nack = watch.has_nack(votequorum.ring());
+            }
+        }
+        Self {
+            is_up,
+            daemon: match node.device.client {
+                Some(_) if node.device_runs() => Daemon::Running,
+                Some(_) => Daemon::Stalled,
+                None if has_stopped => Daemon::Stopped,
+                None => Daemon::Gone,
+            },
+            part: node.part,
+            ring: node.members().collect(),
+            is_ring_intact: !votequorum.is_syncing(),
+            is_quorate: is_up && node.claims_quorum,
+            has_enough_votes: is_up
+                && votequorum.is_quorate()
+                && (node.casts() || !node.needs_vote()),
+            waits_for_all: votequorum.waits_for_all(),
+            casts: is_up && node.casts(),
+            fails_heuristics: node.failing_heuristics > 0,
+            has_full_disk: node.full_disk > 0,
+            is_congested: node.slow + node.congestion > 0,
+            paths,
+        }
+    }
+}
+
+/// Each state of the world so far, with the time at which it began.
+#[derive(Debug, Default)]
+pub(super) struct History(Vec<(u64, Truth)>);
+
+impl History {
+    pub(super) fn record(&mut self, now: u64, truth: Truth) {
+        if self.0.last().is_none_or(|(_, last)| *last != truth) {
+            self.0.push((now, truth));
+        }
+    }
+
+    /// Returns the states from `start` until now, beginning with the present one.
+    pub(super) fn since(&self, start: u64) -> impl Iterator<Item = &Truth> {
+        let first = self.0.partition_point(|(at, _)| *at < start);
+        let states = self.0[first.saturating_sub(1)..].iter();
+        states.rev().map(|(_, truth)| truth)
+    }
+
+    /// Returns the time of the last change.
+    pub(super) fn changed_at(&self) -> u64 {
+        self.0.last().map_or(0, |(at, _)| *at)
+    }
+
+    /// Whether a fact has been true throughout the last `length` milliseconds.
+    pub(super) fn has_lasted(&self, now: u64, length: u64, fact: impl Fn(&Truth) -> bool) -> bool {
+        now >= length && self.since(now - length).all(fact)
+    }
+}
