@@ -219,8 +219,8 @@ node_does_not_return() {
     check "nothing is mailed for 14 minutes" has_news mails '||'
     sleep 40
     announces "node2 stays off" 'degraded|degraded|'
-    check "the server has seen a shutdown" last_mail_says server 'node2 shut down cleanly'
-    check "and so has node1" last_mail_says node1 'node2 shut down cleanly'
+    check "the server has seen a shutdown" last_mail_says server 'node2 stopped corosync-qdevice and left'
+    check "and so has node1" last_mail_says node1 'node2 stopped corosync-qdevice and left'
     boots node2
     announces "it returns" 'ok|ok|'
 }

@@ -3,8 +3,8 @@ use super::heuristics::HeuristicsReport;
 use super::{Certificate, ConfiguredNode, ForcedReport, Heading, Health, Moment};
 use crate::base::words::words;
 use crate::base::{
-    AboutNode, Algorithm, NodeId, NodeNames, NodeState, Protection, RingId, TieBreaker, TlsSupport,
-    Vote, VoteReason,
+    AboutNode, Algorithm, Millis, NodeId, NodeNames, NodeState, Protection, RingId, TieBreaker,
+    TlsSupport, Vote, VoteReason, vote_times,
 };
 use serde::{Deserialize, Serialize};
 
@@ -222,6 +222,14 @@ impl DeviceReport {
         }
     }
 
+    /// Whether the arbiters can tell this node at present which other nodes are connected.
+    pub(crate) fn hears_arbiters(&self) -> bool {
+        let is_silent = |one: &BackingServer| {
+            one.link.connected_at_ms.is_some() && one.link.has_missed_echo(self.heading.at_ms)
+        };
+        self.reaches_arbiters() && !self.all_servers().iter().any(is_silent)
+    }
+
     /// Returns the servers of the node, also if there is only one.
     pub fn all_servers(&self) -> Vec<BackingServer> {
         if !self.servers.is_empty() {
@@ -348,6 +356,15 @@ impl LinkReport {
     pub fn seconds_of_wait(&self, now: Moment) -> Option<u64> {
         let end = self.waits_until_ms.filter(|end| end.0 > now.0)?;
         Some((end.0 - now.0).div_ceil(1_000))
+    }
+
+    /// Whether a reply is overdue. The connection to a machine that has lost its power stays open until the lease ends.
+    pub fn has_missed_echo(&self, now: Moment) -> bool {
+        let heartbeat = self.heartbeat_ms.and_then(|millis| millis.try_into().ok());
+        let silence = vote_times::missed_echo(heartbeat.map_or(vote_times::LONGEST, Millis));
+        let longest = u64::from(silence.0) + self.round_trip_ms.unwrap_or(0);
+        let heard_at = self.echo_reply_at_ms.or(self.connected_at_ms);
+        heard_at.is_none_or(|at| now.0 > at.0 + longest)
     }
 
     /// Whether the replies of the server come too late for this node to cast its vote.

@@ -41,8 +41,8 @@ pub use heuristics::{CommandEnd, CommandResult, HeuristicsMode, HeuristicsReport
 pub use hooks::{HookReport, HookRun, HooksReport};
 pub(crate) use judgement::Diagnosis;
 pub use judgement::{
-    BROKEN_LINK_FIX, CANCEL_WAIT, ClusterDiagnosis, RENAME_CLUSTER, check_take_over,
-    cluster_condition, diagnose, judge, node_condition, same_on_all_nodes,
+    BROKEN_LINK_FIX, CANCEL_WAIT, ClusterDiagnosis, RENAME_CLUSTER, apart_fix, check_take_over,
+    cluster_condition, diagnose, judge, node_condition, same_on_all_nodes, without_stale_votes,
 };
 pub use problem::Problem;
 pub use quorum::{QuorumView, VoterReport};

@@ -2,8 +2,8 @@
 
 use super::situation::Situation;
 use crate::site::not_joined;
-use libqdevice::base::{Millis, NodeId, NodeList, NodeNames, Vote, vote_times};
-use libqdevice::report::{BackingServer, DeviceReport, LinkReport, Moment, QuorumView};
+use libqdevice::base::{NodeId, NodeList, NodeNames, Vote};
+use libqdevice::report::{BackingServer, DeviceReport, QuorumView};
 use tool_common::words;
 
 /// Returns a line for each such host, one for the hosts that keep failing, and one for a missing quorum.
@@ -90,7 +90,7 @@ fn lack_of_arbiter(server: &BackingServer, report: &DeviceReport) -> Option<Stri
     let now = report.heading.at_ms;
     if !server.is_connected() {
         Some("is not connected".to_owned())
-    } else if has_missed_echo(&server.link, now) {
+    } else if server.link.has_missed_echo(now) {
         Some("is not responding".to_owned())
     } else if let Some(seconds) = server.link.seconds_of_wait(now) {
         Some(format!(
@@ -109,21 +109,12 @@ fn lack_of_arbiter(server: &BackingServer, report: &DeviceReport) -> Option<Stri
     }
 }
 
-/// Whether a reply is overdue. The connection to a machine that has lost its power stays open until the lease ends.
-fn has_missed_echo(link: &LinkReport, now: Moment) -> bool {
-    let heartbeat = link.heartbeat_ms.and_then(|millis| millis.try_into().ok());
-    let silence = vote_times::missed_echo(heartbeat.map_or(vote_times::LONGEST, Millis));
-    let longest = u64::from(silence.0) + link.round_trip_ms.unwrap_or(0);
-    let heard_at = link.echo_reply_at_ms.or(link.connected_at_ms);
-    heard_at.is_none_or(|at| now.0 > at.0 + longest)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use libqdevice::base::NodeName;
     use libqdevice::base::NodeState;
-    use libqdevice::report::ConnectionState;
+    use libqdevice::report::{ConnectionState, Moment};
 
     fn missing_after(change: impl FnOnce(&mut BackingServer, Moment)) -> String {
         let mut report = crate::fixture::device();

@@ -5,7 +5,9 @@ use super::machines::arbiters_lost_with_nodes;
 use super::situation::Situation;
 use libqdevice::base::NodeId;
 use libqdevice::forecast;
-use libqdevice::report::{Forecast, Heading, Prediction, QuorumView, SingleFailure};
+use libqdevice::report::{
+    Forecast, Heading, Prediction, QuorumView, SingleFailure, without_stale_votes,
+};
 use std::collections::BTreeMap;
 
 /// Predicts the effect of each single failure. `None` unless both corosync and the daemon answer.
@@ -23,6 +25,7 @@ pub(super) fn split(situation: &Situation, part: &[NodeId]) -> Option<Prediction
 
 fn predict(situation: &Situation, part: Option<&[NodeId]>) -> Option<Forecast> {
     let (report, view) = (situation.report_of_listed_nodes()?, situation.view()?);
+    let view = &without_stale_votes(&report, view);
     let site = forecast::Site {
         servers_on_nodes: arbiters_lost_with_nodes(situation),
         has_proxmox_ha: situation.machine.has_proxmox_ha,

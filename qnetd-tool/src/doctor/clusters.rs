@@ -7,7 +7,7 @@ use libqdevice::report::checks::{Finding, Severity, worst};
 use libqdevice::report::fix::by_hand;
 use libqdevice::report::{
     ClusterDiagnosis, ClusterReport, Code, Failure, Moment, RENAME_CLUSTER, ServerReport,
-    same_on_all_nodes,
+    apart_fix, same_on_all_nodes,
 };
 use std::collections::BTreeMap;
 use tool_common::words;
@@ -167,11 +167,10 @@ fn absent_nodes(cluster: &ClusterReport, found: &ClusterDiagnosis) -> Vec<Findin
         findings.push(Finding::error(
             Code::NodeApart,
             format!(
-                "{text}, but other nodes can see {}. Either corosync-qdevice is not running there, or it is configured for a \
-                 different cluster or arbiter",
+                "{text}, although other nodes still have {} in their membership",
                 words::verb(&found.apart, "it", "them")
             ),
-            by_hand(format!("run corosync-qdevice-tool doctor on {nodes}")),
+            by_hand(apart_fix(&nodes)),
         ));
     }
     if let Some((nodes, text)) = describe(&found.missing) {
@@ -341,8 +340,7 @@ mod tests {
         let text = found(|_, _| ());
         let split = "ERROR    Cluster \"hospital-east\" is split into east1 and east2 | east3 and east4: east1 and east2 have the vote\n";
         assert!(text.contains(split), "{text}");
-        let apart =
-            "ERROR    Node 2 of cluster \"a b\" is not connected, but other nodes can see it. ";
+        let apart = "ERROR    Node 2 of cluster \"a b\" is not connected, although other nodes still have it in";
         assert!(text.contains(apart), "{text}");
         let missing = "WARNING  Nodes 3 and 4 of cluster \"a b\" are not connected\n";
         assert!(text.contains(missing), "{text}");

@@ -3,7 +3,7 @@
 use super::entry::Course::{self, Ended, Lasting, Unstable};
 use super::grammar::{node_list, opening};
 use super::message::{NO_REBOOT, Wording, after_shutdown};
-use super::peers::SHUTDOWN;
+use super::peers::{SHUTDOWN, STOPPED_AND_LEFT};
 use super::tracker::Tracker;
 use super::urgency::{Departure, Urgency};
 use crate::base::{ClusterName, NodeId, NodeName, NodeNames, Time};
@@ -11,7 +11,7 @@ use crate::report::Problem::{
     self, ClientRejected, ClusterLost, ClusterStopped, NoVote, NodeApart, NodeMissing, NodeStopped,
 };
 use crate::report::{
-    ClusterDiagnosis, ClusterReport, Condition, HealthLevel, NodeReport, REJECTION_FIX,
+    ClusterDiagnosis, ClusterReport, Condition, HealthLevel, NodeReport, REJECTION_FIX, apart_fix,
     cluster_condition, lost_cluster_fix, stopped_cluster_fix,
 };
 
@@ -130,6 +130,14 @@ impl ClusterView<'_> {
         self.report.iter().flat_map(|report| &report.nodes)
     }
 
+    /// Whether a node without the vote is in the ring of a node that reports another ring. One of
+    /// the two reports is then outdated.
+    fn is_disputed(&self, node: NodeId) -> bool {
+        let ring = self.nodes().find(|one| one.id == node).map(|one| one.ring);
+        let disputes = |one: &NodeReport| one.membership.contains(&node) && Some(one.ring) != ring;
+        self.found.without_vote.contains(&node) && self.nodes().any(disputes)
+    }
+
     fn departed(&self, node: NodeId) -> Option<&Departed> {
         self.departed.iter().find(|one| one.node == node)
     }
@@ -205,22 +213,23 @@ impl Wording for ClusterView<'_> {
             (ClusterStopped, Lasting) => &format!("{STOPPED} ({})", self.last_contact()),
             (ClusterLost | ClusterStopped, Unstable) => "keeps losing all nodes",
             (ClusterLost | ClusterStopped, Ended) => "is in contact with the cluster again",
-            (NodeStopped(_), Lasting) => "shut down cleanly",
+            (NodeStopped(_), Lasting) => STOPPED_AND_LEFT,
             (NodeMissing(node), Lasting) if self.departure(*node) == Departure::Silent => {
                 "stopped responding (no shutdown was announced, and the rest of the cluster has lost contact too)"
             }
             (NodeMissing(_), Lasting) => "is down or cut off",
             (NodeMissing(_) | NodeStopped(_), Unstable) => "keeps dropping out of the cluster",
             (NodeApart(node), Lasting) if self.departure(*node) == Departure::Clean => {
-                "is in the cluster, but stopped corosync-qdevice"
+                "stopped corosync-qdevice"
             }
-            (NodeApart(_), Lasting) => "is in the cluster, but not connected to this arbiter",
+            (NodeApart(_), Lasting) => "is not connected to this arbiter",
             (NodeApart(_), Unstable) => "keeps losing the connection to this arbiter",
             (NodeMissing(_) | NodeStopped(_) | NodeApart(_), Ended) => {
                 "is connected to this arbiter again"
             }
+            (NoVote(node), Lasting) if self.is_disputed(*node) => "has no vote from this arbiter",
             (NoVote(node), Lasting) if self.found.split_off.contains(node) => {
-                "is cut off by a network split (both sides still reach this arbiter)"
+                "is separated from other nodes"
             }
             (NoVote(node), Lasting) if self.found.inquorate.contains(node) => "has no quorum",
             (NoVote(_), Lasting) => "has no vote from this arbiter",
@@ -244,10 +253,10 @@ impl Wording for ClusterView<'_> {
             (ClusterLost, _) => format!("check the network between this arbiter and the nodes. {NO_REBOOT}"),
             (NodeMissing(_), _) => format!("check the power and the network connection of {who}, and the fencing log"),
             (NodeStopped(_), _) => after_shutdown(who),
-            (NodeApart(_), Lasting) => format!("{doctor} {who} to check the daemon and its connection. {NO_REBOOT}"),
+            (NodeApart(_), Lasting) => format!("{}. {NO_REBOOT}", apart_fix(who)),
             (NodeApart(_), _) => format!("check the network between {who} and this arbiter. {NO_REBOOT}"),
             (NoVote(node), _) if self.found.split_off.contains(node) => {
-                "repair the network between the nodes (corosync-cfgtool -s on a node shows the links)".to_owned()
+                "check the network between the nodes (corosync-cfgtool -s on a node shows the links)".to_owned()
             }
             (NoVote(_), _) => format!("{doctor} {who}"),
             (_, _) => format!("{doctor} a node"),
@@ -259,10 +268,8 @@ impl Wording for ClusterView<'_> {
             return "Without the vote of an arbiter, services stop unless a majority of the nodes can still reach each other"
                 .to_owned();
         };
-        let connected = self.nodes().map(|node| node.id);
-        let quorate: Vec<_> = connected
-            .filter(|id| !self.found.inquorate.contains(id))
-            .collect();
+        let quorate = self.nodes().filter(|node| node.quorate != Some(false));
+        let quorate: Vec<_> = quorate.map(|node| node.id).collect();
         let (names, missing) = (self.names(), report.missing());
         let who = node_list(&names, quorate.clone());
         match (quorate.len(), report.nodes.len() + missing.len()) {
@@ -274,8 +281,9 @@ impl Wording for ClusterView<'_> {
             (1, 2) if self.nodes().all(|node| node.membership.len() == 2) => {
                 format!("The cluster has quorum, but can lose it if {who} fails")
             }
+            // The node may have other arbiters.
             (1, 2) => opening(format!(
-                "{who} has quorum, but can lose it if {who} or this arbiter fails"
+                "{who} has quorum, but can lose it if another host fails"
             )),
             _ => format!(
                 "The cluster has quorum on {who}. Run corosync-qdevice-tool status there to see whether it would survive \

@@ -3,7 +3,7 @@
 use super::entry::Course::{self, Ended, Lasting, Unstable};
 use super::grammar::{node_list, opening};
 use super::message::{NO_REBOOT, Wording, after_shutdown};
-use super::peers::Peers;
+use super::peers::{Peers, STOPPED_AND_LEFT};
 use super::tracker::Tracker;
 use super::urgency::{Departure, SETTLING, Urgency};
 use crate::base::{NodeId, NodeState, ServerLoss, Time, Vote};
@@ -11,7 +11,8 @@ use crate::report::Problem::{
     self, ArbiterLost, Fault, NoVote, NodeApart, NodeMissing, NodeStopped,
 };
 use crate::report::{
-    BROKEN_LINK_FIX, BackingServer, Condition, DeviceReport, Diagnosis, HealthState, node_condition,
+    BROKEN_LINK_FIX, BackingServer, Condition, DeviceReport, Diagnosis, HealthState, apart_fix,
+    node_condition,
 };
 use std::collections::BTreeMap;
 
@@ -43,7 +44,7 @@ impl NodeView<'_> {
             .into_iter()
             .filter_map(|problem| self.assess(now, problem, tracker))
             .collect();
-        if !report.all_servers().iter().any(BackingServer::is_connected) {
+        if !report.reaches_arbiters() {
             // Only an arbiter can tell that another member has reconnected.
             let members = report.membership.iter().copied().map(NodeApart);
             let hidden = members.filter(|problem| tracker.is_ongoing(problem));
@@ -141,7 +142,7 @@ impl NodeView<'_> {
         let arbiter = format!("the arbiter at {}", host.escape_debug());
         let remark = match self.links.get(host) {
             _ if self.is_rejected_by(host) => " (the arbiter answers, but the handshake fails)",
-            Some(Link::Lost(ServerLoss::Closed) | Link::Stopped) => PROBABLY_STOPPED,
+            Some(Link::Lost(ServerLoss::Closed) | Link::Stopped) => " (it closed the connection)",
             Some(Link::Lost(ServerLoss::Silent)) => " (no replies are arriving)",
             Some(_) | None => "",
         };
@@ -199,8 +200,8 @@ impl NodeView<'_> {
         if report.configured.len() != 2 {
             None
         } else if !report.absent().is_empty() {
-            report
-                .reaches_arbiters()
+            // One of several arbiters may well fail.
+            (report.reaches_arbiters() && report.servers.len() <= 1)
                 .then(|| format!("{own} or the arbiter"))
         } else if !report.reaches_arbiters() {
             Some("a node".to_owned())
@@ -244,14 +245,18 @@ impl Wording for NodeView<'_> {
             (_, Ended) if problem.node().is_some_and(is_removed) => "is no longer configured",
             (Fault(state), _) => return self.fault(*state, course),
             (ArbiterLost(host), _) => return self.arbiter_loss(host, course),
-            (NodeStopped(_), Lasting) => "shut down cleanly",
+            (NodeStopped(_), Lasting) => STOPPED_AND_LEFT,
             (NodeMissing(node), Lasting) => self.absence(*node),
             (NodeMissing(_) | NodeStopped(_), Unstable) => "keeps dropping out of the cluster",
             (NodeMissing(_) | NodeStopped(_), Ended) => "is reachable in the cluster again",
-            (NodeApart(node), Lasting) if self.peers.has_ended(*node) => {
-                "is in the cluster, but without a running corosync-qdevice"
+            (NodeApart(node), Lasting) if self.peers.has_ended(*node) => "stopped corosync-qdevice",
+            (NodeApart(_), Lasting) if !self.report.hears_arbiters() => {
+                "had no connection to the arbiter when this node could last tell"
             }
-            (NodeApart(_), Lasting) => "is in the cluster, but not connected to the arbiter",
+            (NodeApart(_), Ended) if !self.report.hears_arbiters() => {
+                "had reconnected to the arbiter when this node could last tell"
+            }
+            (NodeApart(_), Lasting) => "is not connected to the arbiter",
             (NodeApart(_), Unstable) => "keeps losing the connection to the arbiter",
             (NodeApart(_), Ended) => "is connected to the arbiter again",
             (NoVote(_), Lasting) => "has no vote from the arbiter",
@@ -288,9 +293,7 @@ impl Wording for NodeView<'_> {
                 "check that corosync-qnetd is running on {} and that {who} can reach it. {NO_REBOOT}. For details, {doctor}",
                 host.escape_debug()
             ),
-            (NodeApart(_), Lasting) => {
-                format!("{doctor} to check the daemon and its connection. {NO_REBOOT}")
-            }
+            (NodeApart(_), Lasting) => format!("{}. {NO_REBOOT}", apart_fix(who)),
             (ArbiterLost(_) | NodeApart(_), _) => {
                 format!("check the network between {who} and the arbiter. {NO_REBOOT}")
             }
@@ -340,4 +343,3 @@ impl Wording for NodeView<'_> {
 
 const LINKS: &str = "the network between the nodes (corosync-cfgtool -s shows the links)";
 const CHECK_ACCESS: &str = "to check the certificates, the clocks and the settings";
-const PROBABLY_STOPPED: &str = " (it closed the connection, so it was probably stopped)";

@@ -82,5 +82,8 @@ impl Peers {
     }
 }
 
+/// The words for a clean shutdown. A split right after the end of the daemon looks the same.
+pub(super) const STOPPED_AND_LEFT: &str = "stopped corosync-qdevice and left the cluster";
+
 /// Longest time from the end of `corosync-qdevice` to the end of corosync in one shutdown.
 pub(super) const SHUTDOWN: Millis = Millis(15_000);

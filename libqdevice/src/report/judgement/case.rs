@@ -1,5 +1,6 @@
 //! The facts that the rules and their wording read from a report.
 
+use super::stale_votes::without_stale_votes;
 use crate::base::{NodeId, NodeNames, Vote, escape_controls};
 use crate::report::code::Code;
 use crate::report::device::{
@@ -87,12 +88,12 @@ impl<'a> Case<'a> {
 
     /// Whether a member that is not connected to this node's arbiters casts a vote nevertheless.
     pub(super) fn has_vote_from_elsewhere(&self) -> bool {
-        self.votequorum.is_some_and(|view| {
-            self.report
-                .long_apart()
-                .into_iter()
-                .any(|node| view.has_vote(node))
-        })
+        // Otherwise the member may have the vote of the arbiters that this node has lost.
+        self.reaches_agreed()
+            && self.votequorum.is_some_and(|view| {
+                let view = without_stale_votes(self.report, view);
+                self.report.apart.iter().any(|one| view.has_vote(one.node))
+            })
     }
 
     pub(super) fn has_vote(&self) -> bool {

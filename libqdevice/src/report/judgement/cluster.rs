@@ -1,6 +1,6 @@
 //! The table of everything that an arbiter can find wrong with the nodes of a cluster. Its alarms and its doctor are derived from it.
 
-use crate::base::NodeId;
+use crate::base::{NodeId, Vote};
 use crate::report::health::{Condition, HealthLevel, HealthState};
 use crate::report::phrases::{nodes, sentence, verb};
 use crate::report::server::{ClusterReport, NodeReport};
@@ -11,13 +11,13 @@ use std::collections::BTreeSet;
 pub struct ClusterDiagnosis {
     /// Nodes that are neither connected nor seen by a connected node, so they are down or cut off.
     pub missing: Vec<NodeId>,
-    /// Nodes that are members, but are not connected.
+    /// Nodes that are not connected, but still members. corosync may not have noticed their failure yet.
     pub apart: Vec<NodeId>,
     /// Connected nodes that lack the vote of this arbiter.
     pub without_vote: Vec<NodeId>,
     /// Connected nodes that are not quorate.
     pub inquorate: Vec<NodeId>,
-    /// Whether that is true of all connected nodes.
+    /// Whether no connected node has reported quorum.
     pub lacks_quorum: bool,
     /// Connected nodes that do not see all the other connected nodes.
     pub split_off: Vec<NodeId>,
@@ -37,15 +37,18 @@ impl ClusterDiagnosis {
             matching.map(|node| node.id).collect()
         };
         let (apart, missing) = report.missing().into_iter().partition(is_member);
-        let inquorate = those(&|node| node.quorate == Some(false));
+        // A node that has just connected has not reported its membership and its quorum yet.
+        let has_reported = |node: &NodeReport| !node.membership.is_empty();
+        let lacks_quorum = |node: &NodeReport| node.quorate == Some(false);
         let sees_all = |node: &NodeReport| connected.is_subset(&node.membership.iter().collect());
         Self {
-            split_off: those(&|node| !node.membership.is_empty() && !sees_all(node)),
+            split_off: those(&|node| has_reported(node) && !sees_all(node)),
             missing,
             apart,
-            without_vote: those(&|node| !report.has_vote(node)),
-            lacks_quorum: inquorate.len() == report.nodes.len(),
-            inquorate,
+            // The arbiter reserves the vote before it sends the ACK, and until a NACK is confirmed.
+            without_vote: those(&|node| !report.has_vote(node) || node.ruling != Some(Vote::Ack)),
+            lacks_quorum: report.nodes.iter().all(lacks_quorum),
+            inquorate: those(&|node| has_reported(node) && lacks_quorum(node)),
         }
     }
 
@@ -76,11 +79,7 @@ pub fn cluster_condition(report: Option<&ClusterReport>) -> Condition {
             found.without_vote,
             "without the vote of this arbiter",
         ),
-        (
-            HealthState::NoQuorum,
-            found.inquorate,
-            "without quorum despite the vote",
-        ),
+        (HealthState::NoQuorum, found.inquorate, "without quorum"),
     ];
     let Some((cause, ids, what)) = causes.into_iter().find(|(_, ids, _)| !ids.is_empty()) else {
         return Condition {

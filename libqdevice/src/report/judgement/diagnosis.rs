@@ -2,7 +2,7 @@
 
 use super::case::{Case, Words};
 use super::rules::{RULES, Raises, Rule};
-use crate::base::is_unprintable;
+use crate::base::{Vote, is_unprintable};
 use crate::report::checks::{Finding, Severity};
 use crate::report::device::DeviceReport;
 use crate::report::health::{Health, HealthLevel, HealthState};
@@ -57,7 +57,7 @@ impl<'a> Diagnosis<'a> {
         let Some(first) = self.shown().next() else {
             let text = format!(
                 "This node has the vote of {}",
-                self.case.hosts(|one| one.counts)
+                self.case.hosts(|one| one.counts && one.vote == Vote::Ack)
             );
             return Health {
                 state: HealthState::Healthy,
@@ -120,7 +120,8 @@ impl<'a> Diagnosis<'a> {
                 .copied()
                 .map(Problem::NodeMissing)
                 .collect(),
-            Raises::ApartNodes if report.joining.is_none() => report
+            // A member may well use the arbiters that this node has lost.
+            Raises::ApartNodes if report.joining.is_none() && case.reaches_agreed() => report
                 .apart
                 .iter()
                 .map(|one| Problem::NodeApart(one.node))

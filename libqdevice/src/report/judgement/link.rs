@@ -66,6 +66,10 @@ impl Case<'_> {
         unexplained: Code,
         matches: impl Fn(&BackingServer) -> bool,
     ) -> Words {
+        // There is nothing to repair at an arbiter that this node has left on purpose.
+        let has_failed = |one: &BackingServer| matches(one) && !is_released(one);
+        let is_fault = self.servers.iter().any(has_failed);
+        let matches = |one: &BackingServer| has_failed(one) || !is_fault && matches(one);
         let first = self.servers.iter().find(|one| matches(one));
         let first_host = first.map_or("", |one| &one.host);
         let hosts = self.hosts(matches);
@@ -78,15 +82,19 @@ impl Case<'_> {
             None => format!("This node is not connected to {hosts}"),
         };
         match failure.and_then(|failure| failure.cause) {
+            _ if failure.is_some() && !is_fault => {
+                Words::new(unexplained, not_connected, by_hand("wait a few seconds"))
+            }
             Some(FailureCause::TieBreakerDiffers) => differs(first_host, "tie_breaker"),
             Some(FailureCause::AlgorithmDiffers) => differs(first_host, "algorithm"),
             Some(FailureCause::DuplicateNodeId) => Words {
                 code: Code::NameShared,
                 text: format!(
-                    "{first_host} is rejecting this node, because another client with the same cluster_name and node id is already connected"
+                    "{first_host} rejected this node, because it still had a connection with the same cluster_name and node id"
                 ),
-                remedy: by_hand(RENAME_CLUSTER)
-                    .or("If this node has just restarted, wait a few seconds instead"),
+                remedy: by_hand(format!(
+                    "wait a few seconds if this node has just restarted. Otherwise, {RENAME_CLUSTER}"
+                )),
             },
             _ if failure.is_some_and(LinkFailure::is_of_tls) => Words {
                 code: unexplained,
@@ -105,6 +113,12 @@ impl Case<'_> {
             },
         }
     }
+}
+
+/// Whether this node has disconnected to return a vote that falls short of a majority.
+fn is_released(server: &BackingServer) -> bool {
+    let failure = server.link.last_failure.as_ref();
+    failure.is_some_and(|one| one.text.starts_with("Too few arbiters"))
 }
 
 const STALL_FIX: &str = "find out why this node is stalling. Possible causes are a shortage of memory or CPU time, a paused \

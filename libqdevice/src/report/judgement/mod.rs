@@ -11,12 +11,14 @@ mod diagnosis;
 mod forced;
 mod link;
 mod rules;
+mod stale_votes;
 mod wording;
 
 pub use cluster::{ClusterDiagnosis, cluster_condition};
 pub(crate) use diagnosis::Diagnosis;
 pub use link::{RENAME_CLUSTER, same_on_all_nodes};
-pub use wording::{BROKEN_LINK_FIX, CANCEL_WAIT};
+pub use stale_votes::without_stale_votes;
+pub use wording::{BROKEN_LINK_FIX, CANCEL_WAIT, apart_fix};
 
 use super::device::DeviceReport;
 use super::health::{Condition, Health, NoTakeOver};

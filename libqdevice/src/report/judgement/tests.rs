@@ -285,6 +285,41 @@ fn votequorum_confirms_vote_from_elsewhere() {
 }
 
 #[test]
+fn dead_member_has_no_vote_from_elsewhere() {
+    let mut view = votequorum("cast-vote");
+    (view.token_ms, view.consensus_ms) = (Some(30_000), Some(36_000));
+    let judge_after = |age: u64, keeps_vote: bool| {
+        let apart = json!([{"node": 2, "since_ms": 0}]);
+        let changes = json!({"at_ms": age, "apart": apart, "keeps_vote": keeps_vote});
+        judge(&report(&changes), Some(&view)).finding
+    };
+    assert_eq!(judge_after(96_000, false).text, "n2 is not connected to a");
+    assert_eq!(judge_after(96_001, false).severity, Severity::Error);
+    assert_eq!(judge_after(96_001, true).severity, Severity::Warning);
+}
+
+#[test]
+fn released_arbiter_needs_no_repair() {
+    let mut released = server("a", "disconnected", "nack");
+    let reason = crate::client::Reason::TooFewServers.to_string();
+    released["link"]["last_failure"] = json!({"at_ms": 1, "text": reason});
+    let mut changes = json!({"servers": [released, server("b", "connecting", "nack"), server("c", "connected", "ack")],
+        "link": link("connecting"), "cast": cast("nack")});
+    expect(
+        &changes,
+        HealthState::NoArbiter,
+        "start corosync-qnetd on b,",
+    );
+    changes["servers"][1] = server("b", "connected", "ack");
+    (changes["link"], changes["cast"]) = (link("connected"), cast("ack"));
+    expect(
+        &changes,
+        HealthState::ArbiterMissing,
+        "Fix: wait a few seconds",
+    );
+}
+
+#[test]
 fn votequorum_confirms_wait_for_all() {
     let alone = report(&json!({"membership": [1], "quorate": false}));
     let text = |flag| judge(&alone, Some(&votequorum(flag))).to_string();
@@ -305,7 +340,7 @@ fn rejected_node_does_not_blame_the_server() {
             Code::SettingsDiffer,
             "use a different algorithm",
         ),
-        ("duplicate-node-id", Code::NameShared, "another client"),
+        ("duplicate-node-id", Code::NameShared, "same cluster_name"),
         ("tls", Code::NoArbiter, "check the certificates"),
     ] {
         let mut changes = json!({"link": link("connecting"), "cast": cast("nack")});
@@ -346,7 +381,7 @@ fn reinstalled_arbiter_needs_a_take_over() {
     changes["link"]["last_failure"] = json!({"at_ms": 1, "text": "unknown CA", "cause": "tls"});
     expect(&changes, HealthState::NoArbiter, ", adding --take-over");
     let advice = judge(&report(&changes), None).to_string();
-    for wrong in ["force-quorum", "cannot reach any other host"] {
+    for wrong in ["force-quorum", "has no contact with"] {
         assert!(!advice.contains(wrong), "{advice}");
     }
 }

@@ -107,7 +107,7 @@ impl Case<'_> {
         } else {
             let start = format!("{}, or {}", self.nodes(&self.absent), lost.remedy);
             if lost.code == Code::NoArbiter && self.is_cut_off() {
-                let check = "check this node's network first, as it cannot reach any other host";
+                let check = "check this node's network first, as it has no contact with another node or an arbiter";
                 by_hand(format!("{check}. If the network is fine, start {start}"))
             } else {
                 Step::StartNodes(start).into()
@@ -153,9 +153,10 @@ impl Case<'_> {
         if self.absent.is_empty() {
             Words::new(
                 Code::NoQuorum,
-                "All nodes are present and this node has the vote, but votequorum expects more votes",
+                "All nodes are present and this node has the vote, but votequorum has not reported quorum",
                 by_hand(
-                    "run corosync-qdevice-tool doctor to check the vote counts against corosync.conf",
+                    "wait a few seconds. If the problem persists, run corosync-qdevice-tool doctor to check the vote \
+                     counts against corosync.conf",
                 ),
             )
         } else if waits_for_all {
@@ -180,9 +181,10 @@ impl Case<'_> {
         let apart = self.report.long_apart();
         let who = self.nodes(&apart);
         let text = format!(
-            "{} {} not connected to any of this node's arbiters",
+            "{} {} not connected to {}",
             sentence(&who),
-            verb(&apart, "is", "are")
+            verb(&apart, "is", "are"),
+            self.hosts(BackingServer::is_connected)
         );
         if self.has_vote_from_elsewhere() {
             Words::new(
@@ -195,12 +197,7 @@ impl Case<'_> {
                 )),
             )
         } else {
-            let risk = match self.votequorum {
-                Some(_) => "",
-                None => ". Another arbiter's vote could make both halves of a split quorate",
-            };
-            let remedy = format!("run corosync-qdevice-tool doctor on {who}");
-            Words::new(Code::NodeApart, text + risk, by_hand(remedy))
+            Words::new(Code::NodeApart, text, by_hand(apart_fix(&who)))
         }
     }
 
@@ -251,6 +248,15 @@ impl Case<'_> {
 /// Whether a node that the arbiter has chosen casts no vote, because votequorum has ended its wait for all nodes too early.
 fn has_lost_wait(view: &QuorumView) -> bool {
     view.has_flag("wait-for-all") && !view.has_vote(view.node)
+}
+
+/// Returns the fix for members that are not connected to an arbiter.
+///
+/// They may be down, because corosync can need much longer than an arbiter to notice that.
+pub fn apart_fix(who: &str) -> String {
+    format!(
+        "run corosync-qdevice-tool doctor on {who}. If you cannot log in there, check the power and the network"
+    )
 }
 
 /// Second fix for a partition that waits for all nodes.

@@ -226,14 +226,13 @@ fn node_with_vote_from_elsewhere() {
     let _arbiters = [arbiter(A, ""), arbiter(B, "")];
     cluster.start(1, A);
     cluster.start(2, B);
-    cluster.shows(
-        1,
-        "node-apart",
-        "node2 is not connected to any of this node's arbiters",
-    );
-    let forecast = cluster.tool(1, &["--forecast"]).0;
-    let split = forecast.lines().find(|line| line.contains("lose contact"));
-    assert!(split.unwrap().contains("split brain"), "{forecast}");
+    cluster.shows(1, "node-apart", "node2 is not connected to 127.0.0.11");
+    // At first, the vote could also be the last one of a node that has died.
+    cluster.until("a forecast of split brain", |this| {
+        let forecast = this.tool(1, &["--forecast"]).0;
+        let split = forecast.lines().find(|line| line.contains("lose contact"));
+        split.unwrap().contains("split brain")
+    });
 }
 
 /// Nodes 1 and 2 in namespaces of their own. Each has a small disk.

@@ -89,8 +89,7 @@ fn two_names(stage: &Stage<'_>) -> Result<Outcome> {
 /// Waits until the doctor of each node says that the other one gets its vote elsewhere.
 pub(super) fn wait_until_both_are_apart(cluster: &Cluster) -> Result<()> {
     for (id, other) in [(1, 2), (2, 1)] {
-        let finding =
-            format!("n{other} is not connected to any of this node's arbiters, but has a vote");
+        let finding = format!("n{other} is not connected to qnetd, but has a vote");
         wait_for_finding(cluster, id, &finding)?;
     }
     Ok(())

@@ -71,11 +71,15 @@ fn check_last_events(world: &World, seed: u64) {
         };
         let check_missing = |node: usize| {
             let phrases: &[&str] = if works[RING] {
-                &["is in the cluster, but"]
+                &[
+                    "is not connected to",
+                    "had no connection",
+                    "stopped corosync-qdevice",
+                ]
             } else {
                 &[
                     "stopped responding",
-                    "shut down",
+                    "stopped corosync-qdevice and left",
                     "is down",
                     "is unreachable",
                 ]
@@ -88,7 +92,7 @@ fn check_last_events(world: &World, seed: u64) {
                 [false, true, _] => check_missing(N1),
                 [true, false, _] => check_missing(N2),
                 [true, true, false] => assert!(
-                    says(1 - world.winner, &["is cut off", "has no"]),
+                    says(1 - world.winner, &["is separated", "has no"]),
                     "{context}"
                 ),
                 _ => {}

@@ -456,7 +456,7 @@ fn failure_during_planned_work_mentions_the_stop() {
         panic!("{:?}", world.mails())
     };
     assert_eq!(mail.subject, "cluster K: n1 has no quorum (inquorate)");
-    assert!(mail.text.contains("it was probably stopped"), "{mail:?}");
+    assert!(mail.text.contains("(it closed the connection)"), "{mail:?}");
 }
 
 #[test]

@@ -17,8 +17,8 @@ fn death_after_lost_link_is_announced() {
     world.run(60);
     let lost_link = [
         "n1 has no connection to the arbiter at qa",
-        "n1 is in the cluster, but not connected to the arbiter",
-        "n1 is in the cluster, but not connected to this arbiter",
+        "n1 is not connected to the arbiter",
+        "n1 is not connected to this arbiter",
     ];
     assert_eq!(world.subjects(), lost_link);
     world.is_off[N1] = true;
@@ -92,7 +92,7 @@ fn power_loss_differs_from_shutdown() {
     world.run(60);
     world.start(N1);
     world.run(20);
-    let planned = "n1 shut down cleanly | all clear";
+    let planned = "n1 stopped corosync-qdevice and left the cluster | all clear";
     assert_eq!(world.subjects(), ["", planned, planned]);
     world.is_off[N1] = true;
     world.run(30);

@@ -31,15 +31,20 @@ pub(super) fn is_true(subject: &str, host: usize, sights: [Option<Sight>; 2]) ->
         is_missing(N1) || is_missing(N2)
     } else if says(&["no node with quorum"]) {
         !has_quorum
-    } else if says(&["no quorum", "no vote", "by a network split"]) {
+    } else if says(&["no quorum", "no vote", "separated from"]) {
         sights[node].is_some_and(|sight| !sight.has_vote)
-    } else if says(&["no connection"]) {
+    } else if says(&["has no connection"]) {
         is_missing(node)
-    } else if says(&["in the cluster, but"]) {
+    } else if says(&["not connected to", "had no connection"])
+        || claim.ends_with("corosync-qdevice")
+    {
         // A node without its arbiter cannot tell whether the other one has reconnected.
         !is_split && (is_missing(node) || host != ARBITER && is_missing(host))
     } else {
-        assert!(says(&["responding", "down", "unreachable"]), "{claim}");
+        assert!(
+            says(&["responding", "down", "unreachable", "left"]),
+            "{claim}"
+        );
         is_split
     };
     is_claim_true && (level != "inquorate)" || !has_quorum)

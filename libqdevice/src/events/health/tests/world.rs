@@ -399,7 +399,7 @@ pub(super) fn node_report(node: usize) -> DeviceReport {
 pub(super) static HEALTHY_CLUSTER: LazyLock<ClusterReport> = LazyLock::new(|| {
     let nodes = IDS.map(|id| {
         json!({"id": id, "address": "a", "protection": "plain", "connected_at_ms": 0, "last_heard_at_ms": 0, "heartbeat_ms": 1,
-            "configured": configured(), "ring": {"node": 1, "seq": 4}, "membership": IDS, "quorate": true, "may_cast": true,
+            "configured": configured(), "ring": {"node": 1, "seq": 4}, "membership": IDS, "quorate": true, "may_cast": true, "ruling": "ack",
             "heuristics": {"latest": "pass", "membership": "pass", "regular": "pass"}})
     });
     let report = json!({"name": "K", "algorithm": "ffsplit", "tie_breaker": {"rule": "lowest"}, "keep_active_partition": true,
