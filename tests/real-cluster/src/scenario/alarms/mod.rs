@@ -2,6 +2,7 @@
 //!
 //! With `MAILBOXES=DIR`, each scenario leaves its mailboxes there for reading.
 
+mod long_token;
 mod operation;
 mod site;
 
@@ -20,6 +21,13 @@ pub(super) fn scenarios() -> Vec<Scenario> {
             "alarms-death",
             "node 1 loses its link to the arbiter, and later its power",
             death_after_lost_link,
+        ),
+        scenario_with_token(
+            long_token::TOKEN,
+            Tls::Off,
+            "alarms-long-token",
+            "node 1 loses its power with token: 30000, and nobody claims that it is alive",
+            long_token::power_loss,
         ),
         scenario(
             "alarms-lost-cluster",
@@ -114,9 +122,19 @@ fn scenario_with(
     about: &'static str,
     act: fn(&mut Site<'_>) -> Result<()>,
 ) -> Scenario {
+    scenario_with_token(Duration::from_secs(3), tls, name, about, act)
+}
+
+fn scenario_with_token(
+    token: Duration,
+    tls: Tls,
+    name: &'static str,
+    about: &'static str,
+    act: fn(&mut Site<'_>) -> Result<()>,
+) -> Scenario {
     let play = move |stage: &Stage<'_>| -> Result<Outcome> {
         let conf = Conf {
-            token: Duration::from_secs(3),
+            token,
             ..Conf::of_nodes(
                 2,
                 Device {
@@ -144,13 +162,13 @@ const NONE: &[&str] = &[];
 const CLEAR: &[&str] = &["all clear (ok)"];
 const DEATH: &[&str] = &["n1 stopped responding (degraded)"];
 const NO_ARBITER: &[&str] = &["has no connection to the arbiter"];
-const APART: &[&str] = &["n1 is in the cluster, but not connected"];
+const APART: &[&str] = &["n1 is not connected to"];
 const UNSTABLE: &str = "n1 keeps losing the connection";
 const LOST: &[&str] = &["the cluster may be down (gone)"];
 const SPLIT: [&[&str]; 3] = [
     &["n2 stopped responding"],
     &["n2 has no quorum (inquorate)"],
-    &["n2 is cut off by a network split"],
+    &["n2 is separated from other nodes"],
 ];
 
 fn death_after_lost_link(site: &mut Site<'_>) -> Result<()> {

@@ -115,6 +115,15 @@ impl<'a> Site<'a> {
     }
 
     pub(super) fn expect_nagios(&self, place: Place, level: &str, words: &str) -> Result<()> {
+        let line = self.nagios(place)?;
+        ensure!(
+            line.starts_with(level) && line.contains(words),
+            "Nagios on {place:?}: {line}"
+        );
+        Ok(())
+    }
+
+    pub(super) fn nagios(&self, place: Place) -> Result<String> {
         let (program, options) = match place {
             Place::Node(_) => (Program::QdeviceTool, &[][..]),
             Place::Qnetd => (Program::QnetdTool, &["--qnetd"][..]),
@@ -126,12 +135,11 @@ impl<'a> Site<'a> {
             options,
         ]
         .concat();
-        let line = self.host(place)?.run("python3", &args)?.stdout;
-        ensure!(
-            line.starts_with(level) && line.contains(words),
-            "Nagios on {place:?}: {line}"
-        );
-        Ok(())
+        Ok(self.host(place)?.run("python3", &args)?.stdout)
+    }
+
+    pub(super) fn mailbox(&self, place: Place) -> Result<String> {
+        self.host(place)?.read(MAILBOX)
     }
 
     pub(super) fn wait_until_safe(&self) -> Result<()> {

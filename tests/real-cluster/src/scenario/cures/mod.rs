@@ -2,6 +2,7 @@
 //!
 //! `tests/data/cures.txt` has the situations.
 
+mod after_reboot;
 mod evidence;
 mod follow;
 mod list;
@@ -71,6 +72,7 @@ pub(super) fn scenarios() -> Vec<Scenario> {
         outlets::scenarios(),
         evidence::scenarios(),
         pacemaker::scenarios(),
+        after_reboot::scenarios(),
         routine::scenarios(),
     ];
     groups.chain(verdicts.into_iter().flatten()).collect()
