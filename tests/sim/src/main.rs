@@ -255,7 +255,7 @@ fn survey_statements(cli: &Cli) -> bool {
             );
         }
     }
-    println!("No daemon has said: {:?}", survey.unreached);
+    println!("No daemon has said: {:?}", survey.unreached());
     println!(
         "{} simulations, {} kinds of violations",
         cli.worlds,

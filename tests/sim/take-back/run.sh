@@ -4,6 +4,7 @@
 # The world with the seed in the patch must break a rule, and be correct without the patch. A failed assertion does
 # not count, because it may have come with the fix. The check of all small corosync.conf files
 # must find a fault whose name begins with "advice", and the model checker one whose name begins with "model" or "agreement".
+# The rule about statements must find one whose name begins with "says".
 # shellcheck disable=SC2317 # The searches are called through a variable.
 set -eu
 unset CDPATH
@@ -18,9 +19,11 @@ search_worlds() {
     local seed
     seed=$(sed -n 's/^Seed: //p' "$here/$name.patch")
     build_sim
-    "$work/correct-sim" --from "$seed" --worlds 1 >/dev/null &&
-        "$CARGO_TARGET_DIR/debug/sim" --from "$seed" --worlds 1 2>/dev/null | grep '^seed' | grep -v NoPanic
+    "$work/correct-sim" --from "$seed" --worlds 1 "$@" >/dev/null &&
+        "$CARGO_TARGET_DIR/debug/sim" --from "$seed" --worlds 1 "$@" 2>/dev/null | grep '^seed' | grep -v NoPanic
 }
+
+search_statements() { search_worlds --statements; }
 
 search_files() {
     cargo test -p libqdevice --lib no_advice_allows_split_brain 2>&1 | grep -A 1 'panicked at' | tail -n 1 | grep .
@@ -51,6 +54,7 @@ for name; do
     advice*) search=search_files ;;
     agreement*) search=search_agreements ;;
     model*) search=search_states ;;
+    says*) search=search_statements ;;
     *) search=search_worlds ;;
     esac
     if finding=$($search); then

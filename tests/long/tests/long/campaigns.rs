@@ -81,6 +81,8 @@ const SEARCH: &[(&str, &str)] = &[
     // The list of arbiters changes at any time.
     ("sim-lists", "cargo run --profile campaign -p sim -- --from $SEED --worlds 2000 --with lists"),
     ("sim-short-fault", "cargo run --profile campaign -p sim -- --from $SEED --worlds 2000 --short-fault"),
+    // False statements in a diagnosis, a verdict or a health event, and faults that none names.
+    ("sim-statements", "cargo run --profile campaign -p sim -- --from $SEED --worlds 500 --statements"),
     // Random calls after which the guards of node and arbiter allow split brain.
     ("guards", "GUARD_FROM=$SEED GUARD_WALKS=5000 cargo test --profile campaign -p model --test guards walk"),
     // Harmful orders and interruptions of `join`, `arbiters set` and `remove`, wrong verdicts, and fixes that fail.

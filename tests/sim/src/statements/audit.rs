@@ -75,9 +75,10 @@ impl Auditor {
         let settling = 2 * self.allowance.full;
         self.run_until(self.world.plan.faults_end + settling + QUIET);
         if let Some((node, prediction)) = self.choose_prediction() {
+            let before = verdict::quorate_nodes(&self.world);
             verdict::cause(&mut self.world, &prediction.failure);
             self.run_until(self.world.now + settling + self.world.plan.sync_timeout);
-            if !verdict::has_come_true(&self.world, &prediction) {
+            if !verdict::has_come_true(&self.world, &prediction, &before) {
                 let text = format!("{prediction:?}");
                 self.fail(Speaker::Node(node), "a prediction is wrong", &text);
             }
@@ -94,6 +95,11 @@ impl Auditor {
         };
         let number = usize::try_from(world.plan.seed % 840).ok()?;
         let node = members[number % members.len()];
+        let truth = self.history.since(world.now).next()?;
+        if world.keeps_votes(node) && !truth.reaches_majority(node) {
+            // The votes of the others then do not show whether they still reach an arbiter.
+            return None;
+        }
         let (report, _) = self.nodes[node].update(world)?;
         let view = quorum_view(world, node, report.heading.clone());
         let rows = verdict::predictions(&report, &view);
@@ -173,7 +179,7 @@ impl Auditor {
         };
         let of_verdict = verdict::claims(&verdict::predictions(&report, &view));
         let of_level = phrases::of_level(condition.level);
-        for claim in [of_quorum, of_level].into_iter().chain(of_verdict) {
+        for claim in [of_quorum].into_iter().chain(of_level).chain(of_verdict) {
             let named = Named::default();
             self.check(speaker, Channel::Shown, claim, named, &condition.text);
         }
@@ -191,8 +197,9 @@ impl Auditor {
         let condition = cluster_condition(report.as_ref());
         self.check_row(speaker, condition.cause, &condition.text);
         let found = report.as_ref().map(ClusterDiagnosis::of);
-        let of_level = (phrases::of_level(condition.level), Named::default());
-        for (claim, named) in found.into_iter().flat_map(of_table).chain([of_level]) {
+        let of_level = phrases::of_level(condition.level).into_iter();
+        let of_level = of_level.map(|claim| (claim, Named::default()));
+        for (claim, named) in found.into_iter().flat_map(of_table).chain(of_level) {
             self.check(speaker, Channel::Shown, claim, named, &condition.text);
         }
         self.check_omissions(speaker, condition.cause, self.arbiters[arbiter].level());
@@ -214,8 +221,8 @@ impl Auditor {
             .log(|| format!("{speaker} SENDS {word:?} {text}"));
         let phrases = self.check_text(speaker, Channel::Sent, text);
         let mut levels = HealthLevel::ALL.into_iter();
-        if let Some(level) = levels.find(|level| Some(level.word()) == word) {
-            let claim = phrases::of_level(level);
+        let level = levels.find(|level| Some(level.word()) == word);
+        for claim in level.into_iter().flat_map(phrases::of_level) {
             self.check(speaker, Channel::Sent, claim, Named::default(), text);
         }
         let json = serde_json::to_value(event).expect("an event is plain data");

@@ -42,7 +42,7 @@ pub(super) enum Channel {
 /// The times for which a daemon cannot know better, in milliseconds.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Allowance {
-    /// Time for a message and its reply, including retransmissions.
+    /// Time until a reply is overdue, including retransmissions.
     pub(super) transit: u64,
     /// Time after which a daemon gives up a connection that has fallen silent.
     silence: u64,
@@ -58,8 +58,9 @@ impl Allowance {
             _ => 0,
         });
         let one_way = plan.latency.1 + RETRANSMISSION + delays.sum::<u64>();
-        let transit = 2 * one_way + plan.backoff;
-        let silence = u64::from(vote_times::silent(plan.longest_heartbeat()).0) + transit;
+        let heartbeat = plan.longest_heartbeat();
+        let transit = u64::from(vote_times::missed_echo(heartbeat).0) + 2 * one_way + plan.backoff;
+        let silence = u64::from(vote_times::silent(heartbeat).0) + transit;
         Self {
             transit,
             silence,
@@ -80,6 +81,8 @@ enum Kind {
     Cause,
     /// The fact has begun more than once.
     Recurring,
+    /// The claim is false, but the news of a new connection may still be on its way.
+    Overtaken,
 }
 
 /// A phrase and the fact that it asserts.
@@ -89,6 +92,8 @@ pub(super) struct Claim {
     pub(super) phrase: &'static str,
     kind: Kind,
     fact: Fact,
+    /// Whether it is about each node and each arbiter of the speaker, without naming them.
+    is_about_all: bool,
 }
 
 type Fact = fn(&Case<'_>) -> bool;
@@ -118,6 +123,13 @@ pub(super) const fn never(phrase: &'static str) -> Claim {
     seen(phrase, |_| false)
 }
 
+/// Returns a claim that some member has the vote of another arbiter, which these worlds do not have.
+///
+/// When a node reconnects, its vote can reach the speaker before the arbiter's news of it.
+pub(super) const fn second_arbiter(phrase: &'static str) -> Claim {
+    Claim::new(phrase, Kind::Overtaken, |it| it.has_arbiter())
+}
+
 /// The circumstances of a statement.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Setting<'a> {
@@ -130,11 +142,29 @@ pub(super) struct Setting<'a> {
 
 impl Claim {
     const fn new(phrase: &'static str, kind: Kind, fact: Fact) -> Self {
-        Self { phrase, kind, fact }
+        Self {
+            phrase,
+            kind,
+            fact,
+            is_about_all: false,
+        }
+    }
+
+    pub(super) const fn about_all(mut self) -> Self {
+        self.is_about_all = true;
+        self
     }
 
     /// Whether the claim is true of each node and each arbiter that it names.
-    pub(super) fn holds(&self, named: Named, setting: &Setting<'_>) -> bool {
+    pub(super) fn holds(&self, mut named: Named, setting: &Setting<'_>) -> bool {
+        if let (true, Some(truth)) = (self.is_about_all, setting.history.since(setting.now).next())
+        {
+            named.nodes = Some(truth.all_nodes().collect());
+            named.arbiters = setting
+                .speaker
+                .node()
+                .map(|_| truth.all_arbiters().collect());
+        }
         let (own_node, own_arbiter) = match setting.speaker {
             Speaker::Node(node) => (node, 0),
             Speaker::Arbiter(arbiter) => (0, arbiter),
@@ -154,31 +184,41 @@ impl Claim {
             history,
             allowance,
             speaker,
+            channel,
             ..
         } = *setting;
-        let lag = match (self.kind, setting.channel) {
+        let lag = match (self.kind, channel) {
             (Kind::Cause | Kind::Recurring, _) => setting.now,
-            (Kind::Seen, _) | (Kind::Bad, Channel::Sent) => allowance.transit,
+            (Kind::Seen | Kind::Overtaken, _) | (Kind::Bad, Channel::Sent) => allowance.transit,
             (Kind::Good, Channel::Sent) => allowance.silence,
             (Kind::Bad | Kind::Good, Channel::Shown) => allowance.full,
         };
-        let states = history.since(setting.now.saturating_sub(lag));
-        let mut results = states.map(|truth| {
-            (self.fact)(&Case {
-                truth,
-                speaker,
-                node,
-                arbiter,
+        // The results begin with the present.
+        let results = |node| {
+            let states = history.since(setting.now.saturating_sub(lag));
+            states.map(move |truth| {
+                (self.fact)(&Case {
+                    truth,
+                    speaker,
+                    channel,
+                    node,
+                    arbiter,
+                })
             })
-        });
-        if self.kind != Kind::Recurring {
-            return results.any(|holds| holds);
+        };
+        match self.kind {
+            Kind::Seen | Kind::Bad | Kind::Good | Kind::Cause => results(node).any(|holds| holds),
+            Kind::Overtaken => history.nodes().any(|node| {
+                results(node).next() == Some(true) && results(node).any(|holds| !holds)
+            }),
+            Kind::Recurring => {
+                let mut periods: Vec<bool> = results(node).collect();
+                periods.dedup();
+                // The first period is the start of the world, when nothing works yet.
+                periods.pop();
+                periods.into_iter().filter(|holds| *holds).count() > 1
+            }
         }
-        let mut periods: Vec<bool> = results.collect();
-        periods.dedup();
-        // The first period is the start of the world, when nothing works yet.
-        periods.pop();
-        periods.into_iter().filter(|holds| *holds).count() > 1
     }
 }
 
@@ -187,6 +227,7 @@ impl Claim {
 pub(super) struct Case<'a> {
     pub(super) truth: &'a Truth,
     pub(super) speaker: Speaker,
+    pub(super) channel: Channel,
     pub(super) node: usize,
     pub(super) arbiter: usize,
 }

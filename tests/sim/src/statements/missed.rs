@@ -60,10 +60,14 @@ fn missed_fault(setting: &Setting<'_>, said: &Announced<'_>) -> Option<&'static 
             let is_away = |node| lasts(&|it| !it.could_meet(own, node));
             let is_apart = |node| {
                 let is_away = |it: &Truth| it.all_arbiters().all(|a| !it.could_connect(node, a));
-                lasts(&|it| it.reaches_majority(own) && is_away(it))
+                lasts(&|it| it.reaches_majority(own) && it.are_together(own, node) && is_away(it))
             };
-            let (mut arbiters, mut nodes) = (truth.all_arbiters(), truth.all_nodes());
-            let missed = if arbiters.any(|it| is_lost(it) && !names_arbiter(it)) {
+            let lost = truth.all_arbiters().filter(|it| is_lost(*it));
+            let named: Vec<bool> = lost.map(names_arbiter).collect();
+            // A node without a majority leaves the other arbiters for minutes, and misses their loss.
+            let is_enough = named.contains(&true) && !truth.reaches_majority(own);
+            let mut nodes = truth.all_nodes();
+            let missed = if named.contains(&false) && !is_enough {
                 "a node does not announce a lost arbiter"
             } else if nodes.any(|it| (is_away(it) || is_apart(it)) && !names_node(it)) {
                 "a node does not announce a lost node"

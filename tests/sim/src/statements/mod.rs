@@ -38,8 +38,8 @@ use std::ops::Range;
 pub struct Survey {
     /// The seeds of the worlds that have each kind of false statement or omission.
     pub wrong: BTreeMap<String, BTreeSet<u64>>,
-    /// The phrases that no daemon has used.
-    pub unreached: BTreeSet<&'static str>,
+    /// The phrases that some daemon has used.
+    pub reached: BTreeSet<&'static str>,
 }
 
 impl Survey {
@@ -50,11 +50,7 @@ impl Survey {
     /// A world has panicked.
     #[must_use]
     pub fn of(seeds: Range<u64>, threads: usize) -> Self {
-        let claims = phrases::all().into_iter().chain(verdict::CLAIMS);
-        let mut survey = Self {
-            wrong: BTreeMap::new(),
-            unreached: claims.map(|claim| claim.phrase).collect(),
-        };
+        let mut survey = Self::default();
         let (sender, receiver) = std::sync::mpsc::channel();
         std::thread::scope(|scope| {
             for first in 0..threads {
@@ -68,13 +64,20 @@ impl Survey {
             }
             drop(sender);
             for (seed, audit) in receiver {
-                survey.unreached = &survey.unreached - &audit.reached;
+                survey.reached.extend(audit.reached);
                 for kind in audit.wrong.into_keys() {
                     survey.wrong.entry(kind).or_default().insert(seed);
                 }
             }
         });
         survey
+    }
+
+    /// Returns the phrases that no daemon has used.
+    #[must_use]
+    pub fn unreached(&self) -> BTreeSet<&'static str> {
+        let claims = phrases::all().into_iter().chain(verdict::CLAIMS);
+        &claims.map(|claim| claim.phrase).collect::<BTreeSet<_>>() - &self.reached
     }
 }
 

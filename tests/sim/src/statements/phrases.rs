@@ -3,7 +3,9 @@
 //! Every text is searched for all these phrases, because texts quote each other. A text must also
 //! contain a phrase of its own state or problem, so new wording cannot escape the check.
 
-use super::claim::{Case, Claim, Speaker, bad, cause, good, never, recurring, seen};
+use super::claim::{
+    Case, Channel, Claim, Speaker, bad, cause, good, never, recurring, second_arbiter, seen,
+};
 use super::truth::Daemon;
 use libqdevice::base::NodeId;
 use libqdevice::report::{HealthLevel, HealthState, Problem};
@@ -15,8 +17,9 @@ pub(super) fn of_state(state: HealthState) -> Vec<Claim> {
         HealthState::Healthy => vec![
             seen("{n} has the vote of {a}", |it| it.path().has_ack),
             good("all nodes has the vote of this arbiter", |it| {
-                it.all(|it| it.path().is_granted || it.machine().casts)
-            }),
+                it.path().is_granted || it.machine().casts
+            })
+            .about_all(),
         ],
         HealthState::Forced => vec![never("an administrator has forced the vote")],
         HealthState::RingStalled => vec![bad("cannot complete a new membership", |it| {
@@ -44,7 +47,7 @@ pub(super) fn of_state(state: HealthState) -> Vec<Claim> {
                 is_alone(it) && it.truth.connections(it.node) == 0
             }),
             bad("start {n} or", |it| it.is_absent()),
-            seen("{a} is rejecting {n} because it still has a", |it| {
+            cause("{a} rejected {n} because it still had a", |it| {
                 it.path().is_held
             }),
             never("another client with the same cluster_name"),
@@ -80,6 +83,7 @@ pub(super) fn of_state(state: HealthState) -> Vec<Claim> {
             seen("all nodes is present and {n} has the vote", |it| {
                 it.machine().casts && it.machine().ring.iter().eq(it.truth.all_nodes())
             }),
+            seen("votequorum has not reported quorum", |it| it.lacks_quorum()),
             seen("votequorum expects more votes", |it| {
                 it.machine().casts && !it.machine().has_enough_votes
             }),
@@ -96,7 +100,7 @@ pub(super) fn of_state(state: HealthState) -> Vec<Claim> {
                 it.truth.connections(it.node) == 0
             }),
             // All nodes of these worlds use the same arbiters, and no arbiter has a copy.
-            never("but has a vote . if that vote comes from another arbiter"),
+            second_arbiter("but has a vote . if that vote comes from another arbiter"),
             never("another arbiter's vote could make both halves"),
         ],
         HealthState::NodeMissing => vec![
@@ -111,12 +115,8 @@ pub(super) fn of_state(state: HealthState) -> Vec<Claim> {
         })],
         HealthState::Unstable => vec![
             recurring("{n} keeps dropping out of the cluster", |it| it.is_absent()),
-            recurring("{n} keeps losing the connection to this arbiter", |it| {
-                !it.has_arbiter()
-            }),
-            recurring("{n} keeps losing the connection to the arbiter", |it| {
-                it.truth.connections(it.node) < it.truth.all_arbiters().len()
-            }),
+            recurring("{n} keeps losing the connection to this arbiter", is_apart),
+            recurring("{n} keeps losing the connection to the arbiter .", is_apart),
             recurring("keeps losing the connection to the arbiter at {a}", |it| {
                 !it.path().is_connected
             }),
@@ -240,9 +240,7 @@ pub(super) fn of_problem(problem: &Problem) -> Vec<Claim> {
                 !it.has_arbiter()
             }),
             bad("{n} is in the cluster but without a running", has_no_daemon),
-            bad("{n} has no running corosync-qdevice", has_no_daemon),
-            cause("{n} is in the cluster but stopped", has_stopped_daemon),
-            cause("{n} has stopped corosync-qdevice", has_stopped_daemon),
+            cause("{n} stopped corosync-qdevice", has_ended_daemon),
             cause("{n} had no connection to the arbiter", |it| {
                 !it.has_arbiter()
             }),
@@ -271,11 +269,7 @@ pub(super) fn of_problem(problem: &Problem) -> Vec<Claim> {
             }),
         ],
         Problem::NodeStopped(_) => vec![
-            bad("{n} left the cluster", |it| it.is_absent()),
-            cause(
-                "{n} left the cluster after a clean stop",
-                has_stopped_daemon,
-            ),
+            bad("{n} stopped corosync-qdevice and left", |it| it.is_absent()),
             bad("{n} shut down cleanly", |it| it.is_absent()),
             cause("{n} shut down cleanly", |it| {
                 !it.machine().is_up && has_stopped_daemon(it)
@@ -296,24 +290,28 @@ pub(super) fn of_consequences() -> Vec<Claim> {
         bad("but can lose it if", |it| !it.truth.is_whole()),
         bad("if {n} or the arbiter fails", needs_every_arbiter),
         bad("if {n} or this arbiter fails", needs_every_arbiter),
-        good("no node or vote is missing", is_complete),
+        good("no node or vote is missing", is_serving).about_all(),
+        good("no node or vote is missing", has_connections).about_all(),
     ]
 }
 
-/// Returns the claim of a level.
-pub(super) fn of_level(level: HealthLevel) -> Claim {
+/// Returns the claims of a level.
+pub(super) fn of_level(level: HealthLevel) -> Vec<Claim> {
     match level {
-        HealthLevel::Starting => never("level starting"),
-        HealthLevel::Ok => good("level ok", is_complete),
-        HealthLevel::Degraded => good("level degraded", |it| match it.speaker {
+        HealthLevel::Starting => vec![never("level starting")],
+        HealthLevel::Ok => vec![
+            good("level ok", is_serving).about_all(),
+            good("level ok", has_connections).about_all(),
+        ],
+        HealthLevel::Degraded => vec![good("level degraded", |it| match it.speaker {
             Speaker::Node(_) => it.has_quorum(),
             Speaker::Arbiter(_) => it.any(|it| it.has_quorum()),
-        }),
-        HealthLevel::Inquorate => bad("level inquorate", |it| match it.speaker {
+        })],
+        HealthLevel::Inquorate => vec![bad("level inquorate", |it| match it.speaker {
             Speaker::Node(_) => it.lacks_quorum(),
             Speaker::Arbiter(_) => sees_no_quorum(it),
-        }),
-        HealthLevel::Gone => seen("level gone", has_no_node),
+        })],
+        HealthLevel::Gone => vec![seen("level gone", has_no_node)],
     }
 }
 
@@ -327,18 +325,41 @@ pub(super) fn all() -> Vec<Claim> {
         .collect()
 }
 
-/// Whether all nodes are quorate members, and the speaker has all its connections.
-fn is_complete(case: &Case<'_>) -> bool {
-    let has_connections = match case.speaker {
-        Speaker::Node(own) => case.truth.connections(own) == case.truth.all_arbiters().len(),
-        Speaker::Arbiter(_) => case.all(|it| it.has_arbiter()),
-    };
-    has_connections && case.all(|it| it.has_quorum() && it.is_member())
+/// Whether the node has quorum. A node knows only the membership of the others.
+fn is_serving(case: &Case<'_>) -> bool {
+    match case.speaker {
+        Speaker::Node(own) if own != case.node => case.is_member(),
+        Speaker::Node(_) | Speaker::Arbiter(_) => case.has_quorum(),
+    }
+}
+
+fn has_connections(case: &Case<'_>) -> bool {
+    match case.speaker {
+        Speaker::Node(own) if own != case.node => {
+            // `status` gives a member time to connect, once the speaker can see that it has not.
+            let is_hidden = !case.is_member() || !case.truth.reaches_majority(own);
+            case.truth.connections(case.node) > 0 || case.channel == Channel::Shown && is_hidden
+        }
+        Speaker::Node(_) | Speaker::Arbiter(_) => case.path().is_connected,
+    }
 }
 
 pub(super) fn is_separated(case: &Case<'_>) -> bool {
     let mut nodes = case.truth.all_nodes();
     nodes.any(|other| !case.truth.are_together(case.node, other))
+}
+
+/// Whether corosync has the node in the ring of the speaker's side, although it lacks the arbiter.
+///
+/// A node that stays without its arbiter, and keeps rejoining the ring, also has this repeatedly.
+fn is_apart(case: &Case<'_>) -> bool {
+    let is_witness = |other: usize| match case.speaker {
+        Speaker::Node(own) => other == own && case.truth.reaches_majority(own),
+        Speaker::Arbiter(own) => case.truth.nodes[other].paths[own].is_held,
+    };
+    let mut nodes = case.truth.all_nodes();
+    !case.has_arbiter()
+        && nodes.any(|other| is_witness(other) && case.truth.nodes[other].ring.has(case.node))
 }
 
 fn is_alone(case: &Case<'_>) -> bool {
@@ -369,7 +390,14 @@ pub(super) fn sees_no_quorum(case: &Case<'_>) -> bool {
 }
 
 fn has_no_daemon(case: &Case<'_>) -> bool {
-    matches!(case.machine().daemon, Daemon::Stopped | Daemon::Gone)
+    matches!(
+        case.machine().daemon,
+        Daemon::Stopped | Daemon::Killed | Daemon::Gone
+    )
+}
+
+fn has_ended_daemon(case: &Case<'_>) -> bool {
+    matches!(case.machine().daemon, Daemon::Stopped | Daemon::Killed)
 }
 
 fn has_stopped_daemon(case: &Case<'_>) -> bool {

@@ -15,6 +15,7 @@ impl Plan {
         let servers = [1, 1, 3][rng.index(3)];
         let mut plan = Self::with_quiet_servers(seed, algorithm, nodes, servers);
         plan.token = RING_TIMES[rng.index(RING_TIMES.len())];
+        plan.has_punctual_rings = true;
         plan.latency = [(1, 5), (1, 60)][rng.index(2)];
         plan.wait_for_all = rng.chance(10);
         plan.heuristics = rng.chance(10);

@@ -36,7 +36,8 @@ pub(super) enum Daemon {
     Stalled,
     /// It has stopped on request.
     Stopped,
-    /// It has been killed, has lost its power, or has not started yet.
+    Killed,
+    /// It has lost its power, or has not started yet.
     #[default]
     Gone,
 }
@@ -117,6 +118,8 @@ impl Truth {
         }
         for (index, node) in world.nodes.iter().enumerate() {
             truth.nodes[index] = Machine::of(node, tap.stopped.contains(&index));
+            // An old message can take the quorum away, and return it within one event.
+            truth.nodes[index].is_quorate &= node.lost_quorum_at != world.now;
             truth.nodes[index].is_ring_intact &= world.has_token(index);
         }
         truth.add_connections(world, tap);
@@ -225,6 +228,7 @@ impl Machine {
                 Some(_) if node.device_runs() => Daemon::Running,
                 Some(_) => Daemon::Stalled,
                 None if has_stopped => Daemon::Stopped,
+                None if is_up && node.device.kept_down > 0 => Daemon::Killed,
                 None => Daemon::Gone,
             },
             part: node.part,
@@ -260,6 +264,10 @@ impl History {
         let first = self.0.partition_point(|(at, _)| *at < start);
         let states = self.0[first.saturating_sub(1)..].iter();
         states.rev().map(|(_, truth)| truth)
+    }
+
+    pub(super) fn nodes(&self) -> Range<usize> {
+        self.0.last().map_or(0..0, |(_, truth)| truth.all_nodes())
     }
 
     /// Returns the time of the last change.

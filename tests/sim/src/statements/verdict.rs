@@ -1,25 +1,28 @@
 //! Checks the harms that the verdict of `status` reads from the forecast.
 
-use super::claim::{Case, Claim, bad, good, never};
+use super::claim::{Case, Claim, bad, good, second_arbiter};
 use crate::plan::{Fault, FaultKind};
 use crate::world::World;
 use libqdevice::base::NodeId;
 use libqdevice::client::RunReport;
 use libqdevice::forecast::{Site, forecast};
-use libqdevice::report::{DeviceReport, Moment, Prediction, QuorumView, SingleFailure};
+use libqdevice::report::{
+    DeviceReport, Moment, Prediction, QuorumView, SingleFailure, without_stale_votes,
+};
 
 /// Returns the effect of each single failure, as the tool on a node would predict it.
 pub(super) fn predictions(report: &DeviceReport, view: &QuorumView) -> Vec<Prediction> {
     let heading = report.heading.clone();
     let heuristics = RunReport::report(None, heading.clone(), &|_| Moment(0));
-    forecast(report, view, &heuristics, &Site::default(), heading).predictions
+    let view = without_stale_votes(report, view);
+    forecast(report, &view, &heuristics, &Site::default(), heading).predictions
 }
 
 const SURVIVES: Claim = good("verdict: survives any single failure", can_spare_node);
 const CLUSTER_STOPS: Claim = bad("verdict: does not survive", |it| !it.truth.is_whole());
 const MEMBERS_STOP: Claim = bad("verdict: some nodes lose quorum", |it| !it.truth.is_whole());
 /// The rules about votes show that these worlds have no split brain.
-const SPLIT_BRAIN: Claim = never("verdict: SPLIT BRAIN");
+const SPLIT_BRAIN: Claim = second_arbiter("verdict: SPLIT BRAIN");
 
 pub(super) const CLAIMS: [Claim; 4] = [SURVIVES, CLUSTER_STOPS, MEMBERS_STOP, SPLIT_BRAIN];
 
@@ -38,13 +41,18 @@ pub(super) fn claims(predictions: &[Prediction]) -> Vec<Claim> {
     harms
 }
 
-/// Whether the ring of the speaker would still be a majority, or have the vote, without any node.
+/// Whether the ring of the speaker would be a majority without any one node, or still have a voter.
+///
+/// This goes by what corosync and the arbiters have noticed. The failure at the end of each world
+/// shows whether a prediction is exactly right.
 fn can_spare_node(case: &Case<'_>) -> bool {
-    let truth = case.truth;
-    let is_member = |node: &usize| truth.nodes[*node].is_up && case.machine().ring.has(*node);
-    let members: Vec<usize> = truth.all_nodes().filter(is_member).collect();
-    let voters = members.iter().filter(|node| truth.reaches_majority(**node));
-    (members.len() - 1) * 2 > truth.all_nodes().len() || voters.count() > 1
+    let (truth, ring) = (case.truth, case.machine().ring);
+    let is_voter = |node: &usize| {
+        let paths = truth.nodes[*node].paths.iter();
+        paths.filter(|path| path.is_held).count() * 2 > truth.all_arbiters().len()
+    };
+    let others = ring.iter().count() - 1;
+    others * 2 > truth.all_nodes().len() || ring.iter().filter(is_voter).count() > 1
 }
 
 /// Lets the failure of a prediction happen, for good.
@@ -66,15 +74,21 @@ pub(super) fn cause(world: &mut World, failure: &SingleFailure) {
     world.begin_fault(world.plan.faults.len() - 1);
 }
 
-/// Whether a prediction has come true. The verdict does not say which half wins a split.
-pub(super) fn has_come_true(world: &World, prediction: &Prediction) -> bool {
-    let quorate = world.nodes.iter().filter(|node| node.is_quorate());
+/// Whether a prediction has come true for the nodes that were quorate when it was made.
+///
+/// The verdict does not say which half wins a split.
+pub(super) fn has_come_true(world: &World, prediction: &Prediction, before: &[NodeId]) -> bool {
     let outcome = Prediction {
-        go_on: quorate.map(|node| NodeId(node.id)).collect(),
+        go_on: quorate_nodes(world),
         ..prediction.clone()
     };
-    match prediction.failure {
-        SingleFailure::Split { .. } => outcome.serving_parts() == prediction.serving_parts(),
-        SingleFailure::Node { .. } | SingleFailure::Server { .. } => outcome == *prediction,
-    }
+    let is_right = |node| outcome.go_on.contains(node) == prediction.go_on.contains(node);
+    outcome.serving_parts() == prediction.serving_parts()
+        && (matches!(prediction.failure, SingleFailure::Split { .. })
+            || before.iter().all(is_right))
+}
+
+pub(super) fn quorate_nodes(world: &World) -> Vec<NodeId> {
+    let quorate = world.nodes.iter().filter(|node| node.is_quorate());
+    quorate.map(|node| NodeId(node.id)).collect()
 }
