@@ -358,7 +358,8 @@ impl LinkReport {
         Some((end.0 - now.0).div_ceil(1_000))
     }
 
-    /// Whether a reply is overdue. The connection to a machine that has lost its power stays open until the lease ends.
+    /// Whether a reply is overdue. The connection to a machine that has lost its power stays
+    /// open until the lease ends.
     pub fn has_missed_echo(&self, now: Moment) -> bool {
         let heartbeat = self.heartbeat_ms.and_then(|millis| millis.try_into().ok());
         let silence = vote_times::missed_echo(heartbeat.map_or(vote_times::LONGEST, Millis));

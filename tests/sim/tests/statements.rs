@@ -1,8 +1,8 @@
-//! Checks what the daemons say. `cargo run --profile campaign -p sim -- --statements` runs more worlds.
+//! Checks what the daemons say. The option `--statements` of the simulator runs more worlds.
 
 use sim::Survey;
 
-/// The phrases that must occur, so that a change of the worlds or the wording cannot empty the check.
+/// Phrases that must occur, so that other worlds or new wording cannot empty the check.
 const REACHED: [&str; 12] = [
     "{n} is not connected to {a}",
     "{n} is not connected to the arbiter",

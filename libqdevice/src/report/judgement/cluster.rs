@@ -11,7 +11,7 @@ use std::collections::BTreeSet;
 pub struct ClusterDiagnosis {
     /// Nodes that are neither connected nor seen by a connected node, so they are down or cut off.
     pub missing: Vec<NodeId>,
-    /// Nodes that are not connected, but still members. corosync may not have noticed their failure yet.
+    /// Nodes that are not connected, but still members. They may have failed only just now.
     pub apart: Vec<NodeId>,
     /// Connected nodes that lack the vote of this arbiter.
     pub without_vote: Vec<NodeId>,

@@ -19,7 +19,7 @@ use libqdevice::report::{
 };
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Time between two looks at all daemons, in milliseconds. It is no multiple of their timers.
+/// Time between two looks at all daemons, in milliseconds. Their timers have other periods.
 const TICK: u64 = 2_300;
 /// Takes the place of [`TICK`] once the daemons have had the time to notice the last change.
 const SLOW_TICK: u64 = 23_000;

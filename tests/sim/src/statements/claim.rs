@@ -73,7 +73,7 @@ impl Allowance {
 enum Kind {
     /// The daemon observes the fact by itself, so it never lags.
     Seen,
-    /// Something is wrong with another host. An event must not say so unless it is true now.
+    /// A fault of another host. An event must not report it unless it is present now.
     Bad,
     /// Another host works. Even an event cannot know of a failure that has only just silenced it.
     Good,
@@ -123,7 +123,7 @@ pub(super) const fn never(phrase: &'static str) -> Claim {
     seen(phrase, |_| false)
 }
 
-/// Returns a claim that some member has the vote of another arbiter, which these worlds do not have.
+/// Returns a claim that a member has the vote of a second arbiter, which these worlds lack.
 ///
 /// When a node reconnects, its vote can reach the speaker before the arbiter's news of it.
 pub(super) const fn second_arbiter(phrase: &'static str) -> Claim {

@@ -13,7 +13,7 @@ const BOOT: u64 = 120_000;
 /// Time after the last failure at which an unstable problem ends.
 pub(super) const QUIET: u64 = 240_000;
 
-/// What a daemon says at one moment.
+/// The statements of a daemon at one moment.
 #[derive(Debug)]
 pub(super) struct Announced<'a> {
     pub(super) state: HealthState,
@@ -64,7 +64,7 @@ fn missed_fault(setting: &Setting<'_>, said: &Announced<'_>) -> Option<&'static 
             };
             let lost = truth.all_arbiters().filter(|it| is_lost(*it));
             let named: Vec<bool> = lost.map(names_arbiter).collect();
-            // A node without a majority leaves the other arbiters for minutes, and misses their loss.
+            // A node without a majority leaves its arbiters for minutes, and misses their loss.
             let is_enough = named.contains(&true) && !truth.reaches_majority(own);
             let mut nodes = truth.all_nodes();
             let missed = if named.contains(&false) && !is_enough {

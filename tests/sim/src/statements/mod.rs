@@ -12,6 +12,10 @@
 //! tap       records what the daemons receive and do
 //! plans     the worlds
 //! ```
+#![expect(
+    clippy::redundant_closure_for_method_calls,
+    reason = "a method of `Case` is bound to one lifetime, so it is not a `Fact`"
+)]
 
 mod audit;
 mod claim;

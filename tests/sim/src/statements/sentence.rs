@@ -73,7 +73,7 @@ fn push(words: &mut Vec<Word>, word: &str, own: Option<usize>) {
             words.pop();
             return words.push(Word::Nodes(own.into_iter().collect()));
         }
-        // The number in "and 2 others" is no node, but such a list names all nodes anyway.
+        // The number in "and 2 others" is not a node id, but such a list has all nodes anyway.
         ("others", _) if matches!(words[..], [.., Word::Nodes(_)]) => return,
         (_, Some(id)) => id - 1,
         _ if word.starts_with("192.0.2.1") => {

@@ -1,4 +1,4 @@
-//! What the hosts say while corosync has not noticed a failure yet, with the token of crmsh in clouds.
+//! Statements before corosync has noticed a failure, with the token that crmsh sets in clouds.
 
 use super::site::{ARBITER, N1, N2, Site};
 use crate::cluster::Place;

@@ -1,4 +1,4 @@
-//! Verdicts about a corosync.conf that corosync has not started with yet, and the reboot that they name.
+//! Verdicts about a corosync.conf that corosync has not started with yet, tested by a reboot.
 
 use super::machines::Machines;
 use super::status::{says, with_device};
