@@ -64,8 +64,11 @@ pub(super) fn of_state(state: HealthState) -> Vec<Claim> {
             }),
         ],
         HealthState::Waiting => vec![
+            // After new heuristics, a node keeps its old vote until the arbiter decides.
             seen("{n} is waiting for the vote", |it| {
-                !it.machine().casts || !has_majority_of_acks(it)
+                let mut paths = it.machine().paths.iter();
+                let is_undecided = paths.any(|path| path.is_held && !path.is_granted);
+                !it.machine().casts || !has_majority_of_acks(it) || is_undecided
             }),
             good("is waiting for the vote from {a}", |it| it.path().is_held),
             never("the device will not vote until"),
