@@ -3,7 +3,7 @@
 # and node. No file may change, no hook may run, and no socket may get a connection.
 #
 # "cargo xtask test --all" runs it. Everything happens in a copy of this system that exists only in memory.
-# Of the quick tests, it repeats a few of each harness. With ALL_QUICK_TESTS=1, it repeats all that start a program.
+# Of the quick tests, it repeats a few of each harness. With ALL_QUICK_TESTS=1, it repeats all that start a program, and the usual scenarios.
 # shellcheck disable=SC2016 # The stand-ins expand these words.
 set -u
 unset CDPATH
@@ -334,7 +334,7 @@ PYTHON
 }
 live_machine() { # TESTS
     local test names=(way_down:: arbiter_without_its_state reports_each_problem tool::) scenarios=(--scenario doctor --pairing ours-ours)
-    [ -z "$ALL_QUICK_TESTS" ] || names=() scenarios=(--suite quick --jobs 6)
+    [ -z "$ALL_QUICK_TESTS" ] || names=() scenarios=(--pairing ours-ours --jobs 6)
     enter_clone "$project"
     check "the machine has hooks and sockets" becomes_live
     while read -r test; do

@@ -1,15 +1,12 @@
 //! Checks the crates that the workspace uses.
 
-use crate::run::{Outcome, output};
+use crate::run::{Outcome, cargo_tool, output};
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 
 /// Table with a reason for each direct dependency.
 const TABLE: &str = "docs/design/dependencies.md";
-
-/// Checks of `cargo deny` that work without a network. Advisories need a database.
-const RULES: [&str; 5] = ["--offline", "check", "licenses", "bans", "sources"];
 
 /// Checks that the table has every direct dependency and no other.
 pub(crate) fn check(root: &Path) -> Outcome {
@@ -26,10 +23,10 @@ pub(crate) fn check(root: &Path) -> Outcome {
     }
 }
 
-/// Checks licences and sources of all crates with `cargo deny`, before a release.
+/// Checks the licences and sources of all crates against `deny.toml`.
 pub(crate) fn check_rules(root: &Path) -> Outcome {
-    crate::setup::install_tool(root, "deny")?;
-    output(root, env!("CARGO"), &[&["deny"], &RULES[..]].concat()).map(drop)
+    let words = ["--locked", "check", "licenses", "bans", "sources"];
+    cargo_tool(root, "deny", &words)
 }
 
 /// Compares the lines `NAME vVERSION` of `cargo tree` with the first column of the table.

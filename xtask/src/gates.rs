@@ -3,10 +3,9 @@
 #[cfg(test)]
 mod tests;
 
-use crate::results::Results;
-use crate::run::{self, Outcome};
+use crate::run::{self, Outcome, fail_if_any, step};
 use crate::{
-    circles, contents, dependencies, fixes, layers, licences, packaging, scripts, sizes, skips,
+    circles, contents, dependencies, fixes, layers, machine, packaging, scripts, sizes, skips,
     take_back, version,
 };
 use std::path::Path;
@@ -43,7 +42,11 @@ const OF_SOURCES: &[Gate] = &[
     gate("syntax of scripts", &[], scripts::check_syntax),
     gate("lints of scripts", &["shellcheck"], scripts::lint),
     gate("contents of packages", &[], contents::check),
-    gate("licences and sources of crates", &[], licences::check),
+    gate(
+        "licences and sources of crates",
+        &[env!("CARGO"), "deny"],
+        dependencies::check_rules,
+    ),
     gate("reasons of dependencies", &[], dependencies::check),
 ];
 
@@ -54,31 +57,26 @@ const OF_BUILDS: &[Gate] = &[
     gate("documentation", &[], documentation),
 ];
 
-/// Runs all static checks.
-pub(crate) fn run(root: &Path) -> Results {
-    let mut results = Results::default();
-    check_sources(root, &mut results);
-    lint(root, &mut results);
-    results
-}
-
-/// Runs the static checks that compile nothing.
-pub(crate) fn check_sources(root: &Path, results: &mut Results) {
-    check_all(OF_SOURCES, root, results);
-}
-
-/// Runs the static checks that compile the workspace.
-pub(crate) fn lint(root: &Path, results: &mut Results) {
-    check_all(OF_BUILDS, root, results);
-}
-
-fn check_all(gates: &[Gate], root: &Path, results: &mut Results) {
-    for Gate { name, tool, check } in gates {
-        if tool.is_empty() {
-            results.check(name, || check(root));
-        } else {
-            results.check_with(tool, name, || check(root));
+/// Runs all static checks. A failed one does not stop the others.
+pub(crate) fn run(root: &Path) -> Outcome {
+    let mut failures = Vec::new();
+    for Gate { name, tool, check } in OF_SOURCES.iter().chain(OF_BUILDS) {
+        if let Some(missing) = missing(tool) {
+            println!("skip  {name}: {missing} is not installed");
+        } else if let Err(why) = step(name, || check(root)) {
+            failures.push(format!("{name}: {why}"));
         }
+    }
+    fail_if_any(&failures)
+}
+
+/// Returns the name of a gate's tool if that tool does not start.
+fn missing(tool: &[&'static str]) -> Option<&'static str> {
+    let (program, words) = tool.split_first()?;
+    if machine::succeeds(program, &[words, &["--version"]].concat()) {
+        None
+    } else {
+        tool.last().copied()
     }
 }
 

@@ -1,9 +1,9 @@
 //! `cargo xtask library`: compares the public items of `libqdevice` with a release, by cargo-semver-checks.
 
-use crate::run::{Outcome, lines_of, output};
+use crate::run::{Outcome, output};
 use crate::setup;
 use std::path::Path;
-use std::process::Command;
+use std::process::{Command, Stdio};
 
 /// Sources in which every break counts: `base`, `wire`, and the types through which a driver uses the machines.
 const STABLE: [&str; 9] = [
@@ -48,14 +48,19 @@ pub(crate) fn check(root: &Path, release: Option<&str>) -> Outcome {
         // The tool allows every break between two release candidates.
         .args(["--all-features", "--release-type=minor"])
         .args(["--baseline-rev", release]);
-    let mut output = Vec::new();
-    let result = lines_of(command, "cargo semver-checks", |line| {
-        output.push(line.to_owned());
-    });
-    let breaks = parse(output.iter().map(String::as_str));
+    let result = command
+        .stderr(Stdio::inherit())
+        .output()
+        .map_err(|error| format!("cargo semver-checks: cannot start: {error}"))?;
+    let report = String::from_utf8_lossy(&result.stdout);
+    print!("{report}");
+    let breaks = parse(report.lines());
+    if breaks.is_empty() && result.status.success() {
+        return Ok(());
+    }
     if breaks.is_empty() {
         // A failure without a listed break means that the comparison has not run.
-        return result;
+        return Err(format!("cargo semver-checks: {}", result.status));
     }
     let forbidden: Vec<String> = breaks
         .iter()

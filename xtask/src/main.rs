@@ -13,16 +13,14 @@ mod fixes;
 mod gates;
 mod layers;
 mod library;
-mod licences;
 mod machine;
 mod nightly;
 mod oldest_rust;
 mod packaging;
-mod results;
+mod quick;
 mod run;
 mod sbom;
 mod scripts;
-mod selection;
 mod setup;
 mod shipped;
 mod sizes;
@@ -33,7 +31,6 @@ mod testing;
 mod version;
 
 use clap::{Args, Parser, ValueEnum};
-use results::Results;
 use run::{Outcome, beside_xtask, cargo, package_script, script};
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode, Stdio};
@@ -110,13 +107,10 @@ fn main() -> ExitCode {
     let root = workspace_root();
     let outcome = match Task::parse() {
         Task::Demo => demo::run(&root),
-        Task::Test(options) => match testing::run(&root, &options) {
-            Ok(results) => return conclude(results),
-            Err(why) => Err(why),
-        },
+        Task::Test(options) => testing::run(&root, &options),
         Task::Nightly(options) => nightly::run(&root, &options),
         Task::Build => testing::build_programs(&root),
-        Task::Gates => return conclude(gates::run(&root)),
+        Task::Gates => gates::run(&root),
         Task::Library { release } => library::check(&root, release.as_deref()),
         Task::OldestRust => {
             setup::install_or_name(&[setup::BUILD]).and_then(|()| oldest_rust::check(&root))
@@ -144,20 +138,6 @@ fn workspace_root() -> PathBuf {
     here.parent()
         .expect("xtask is a directory of the workspace")
         .to_path_buf()
-}
-
-/// Prints the results. In CI, unexpected skips fail unless the machine forbids some tests.
-fn conclude(mut results: Results) -> ExitCode {
-    if machine::is_ci() {
-        if machine::permits_everything() {
-            results.reject_skips();
-        } else {
-            println!(
-                "Skips do not fail CI here, because the machine does not permit namespaces or cgroups."
-            );
-        }
-    }
-    results.conclude()
 }
 
 /// Creates the tarball and prints its path.
@@ -251,7 +231,7 @@ fn release(root: &Path, options: &ReleaseOptions) -> Outcome {
     }
     setup::install_or_name(&[setup::DEB])?;
     let tarball = dist::make(root)?;
-    // This check is offline, so it needs the crates that the tarball has downloaded.
+    setup::install_tool(root, "deny")?;
     dependencies::check_rules(root)?;
     let bill = sbom::make(&tarball)?;
     let mut build = script(root, "dist/build-in-root")?;
@@ -305,7 +285,6 @@ mod tests {
             "release --build",
             "gates all",
             "test --all vote",
-            "test --all --rest",
             "packages",
             "nightly --lists",
         ] {

@@ -1,7 +1,7 @@
 //! `cargo xtask nightly`: prepares each stage of `tests/long`, and passes it to cargo-nextest.
 
 use crate::run::{Outcome, fail_if_any, status_of, step};
-use crate::{machine, selection, setup, shipped, testing};
+use crate::{setup, shipped, testing};
 use clap::Args;
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -91,20 +91,13 @@ fn stage_of(name: &str) -> &str {
 
 /// Returns the command of nextest that runs or lists the tests whose names start with `name`.
 fn nextest(root: &Path, action: &str, name: &str) -> Command {
-    let mut nextest = Command::new(env!("CARGO"));
+    let mut nextest = testing::nextest(root, action);
     nextest
-        .current_dir(root)
-        .args(["nextest", action])
-        .args(selection::workspace(&[
-            "--locked",
-            "--test",
-            selection::LONG,
-        ]))
-        .args(["--profile=long", "--run-ignored=all"])
+        .args(testing::WORKSPACE)
+        .args(["--test=long", "--profile=long", "--run-ignored=all"])
         .arg(format!("--filterset=test(/^{name}/)"))
-        .env("PATH", machine::path())
-        .env_remove("NEXTEST_RETRIES")
-        .env_remove("SHIPPED");
+        // In the release check, a test that cannot run fails.
+        .env_remove("SKIP_LOG");
     nextest
 }
 

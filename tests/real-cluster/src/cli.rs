@@ -11,7 +11,6 @@ use real_cluster::program::{Pairing, Programs, missing_system};
 use real_cluster::report::Tally;
 use real_cluster::runner::{self, Plan};
 use real_cluster::scenario::{self, RandomRun, Scenario};
-use real_cluster::suite::Suite;
 use real_cluster::{demo, fake_server, idle, interrupt, messages, namespaces, run_folder, watcher};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -53,16 +52,7 @@ fn command() -> Command {
                 .requires("scenario")
                 .help("Only the scenario whose whole name is NAME"),
         )
-        .arg(suite())
         .arg(number("jobs", "4", "Number of scenarios at a time"))
-        .arg(
-            number(
-                "idle-jobs",
-                "1",
-                "The same while the processors are mostly idle [default: as --jobs]",
-            )
-            .default_value(None),
-        )
         .arg(number("repeat", "1", "Number of runs of each scenario"))
         .arg(
             number(
@@ -162,16 +152,6 @@ fn host_commands() -> [Command; 6] {
     ]
 }
 
-fn suite() -> Arg {
-    let help = "Only the runs of a suite. quick: twelve short runs; usual: our programs and a few mixed runs; \
-                mixed: the other mixed runs; long: the scenarios that otherwise need --scenario";
-    Arg::new("suite")
-        .long("suite")
-        .value_name("NAME")
-        .value_parser(Suite::ALL.map(Suite::name))
-        .help(help)
-}
-
 fn votequorum_command() -> Command {
     let seed = Arg::new("seed").long("seed").value_name("N");
     Command::new("votequorum")
@@ -263,24 +243,20 @@ fn run(words: &ArgMatches) -> Result<ExitCode> {
 
 fn plan(words: &ArgMatches) -> Result<Plan> {
     let text = |name| words.get_one::<String>(name).map(String::as_str);
-    let is_chosen = |suite: &Suite| text("suite") == Some(suite.name());
-    let suite = Suite::ALL.into_iter().find(is_chosen);
     let minutes = words.get_one::<u32>("minutes");
-    let mut scenarios = chosen(text("scenario"), suite)?;
+    let mut scenarios = chosen(text("scenario"))?;
     if words.get_flag("exact") {
         scenarios.retain(|one| text("scenario") == Some(&one.name));
     }
     Ok(Plan {
         scenarios,
         pairings: pairings(text("pairing").context("no pairing")?)?,
-        suite,
         jobs: count(words, "jobs")?,
-        idle_jobs: optional_count(words, "idle-jobs")?.unwrap_or_default(),
         repeat: count(words, "repeat")?,
         others: optional_count(words, "others")?,
         random: RandomRun {
             length: minutes.map(|&minutes| Duration::from_secs(60) * minutes),
-            seed: words.get_one("seed").copied().or(suite.map(Suite::seed)),
+            seed: words.get_one("seed").copied(),
         },
         keep: words.get_one("keep").cloned(),
     })
@@ -366,11 +342,11 @@ fn programs(words: &ArgMatches) -> Result<Programs> {
     Ok(Programs { helper, ours })
 }
 
-fn chosen(prefix: Option<&str>, suite: Option<Suite>) -> Result<Vec<Scenario>> {
+fn chosen(prefix: Option<&str>) -> Result<Vec<Scenario>> {
     let mut scenarios = scenario::all();
     scenarios.retain(|one| match prefix {
         Some(prefix) => one.name.starts_with(prefix),
-        None => suite.is_some() || !one.by_name_only,
+        None => !one.by_name_only,
     });
     ensure!(
         !scenarios.is_empty(),
@@ -401,6 +377,7 @@ fn optional_count(words: &ArgMatches, name: &str) -> Result<Option<usize>> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use real_cluster::suite::Suite;
     use std::collections::BTreeSet;
 
     /// Returns the scenarios and pairings of `real-cluster run OPTIONS`.
@@ -415,12 +392,24 @@ mod tests {
             .collect()
     }
 
+    fn runs_of(suites: [Suite; 2]) -> BTreeSet<(String, Pairing)> {
+        let mut runs = BTreeSet::new();
+        for scenario in scenario::all() {
+            for pairing in Pairing::ALL {
+                if Suite::of(&scenario, pairing).is_some_and(|suite| suites.contains(&suite)) {
+                    runs.insert((scenario.name.clone(), pairing));
+                }
+            }
+        }
+        runs
+    }
+
     fn ci_runs() -> BTreeSet<(String, Pairing)> {
-        &runs("--suite quick") | &runs("--suite usual")
+        runs_of([Suite::Quick, Suite::Usual])
     }
 
     fn nightly_runs() -> BTreeSet<(String, Pairing)> {
-        &runs("--suite mixed") | &runs("--suite long")
+        runs_of([Suite::Mixed, Suite::Long])
     }
 
     #[test]

@@ -7,13 +7,11 @@ use crate::program::{Pairing, Programs, Side, missing_system};
 use crate::report::{Report, Tally};
 use crate::run_folder::RunFolder;
 use crate::scenario::{Outcome, RandomRun, Scenario, Stage};
-use crate::suite::Suite;
 use anyhow::{Result, anyhow};
 use std::collections::{BTreeMap, VecDeque};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::PathBuf;
-use std::sync::{Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
+use std::sync::{Mutex, PoisonError};
 
 /// Scenarios to run, and how often.
 #[derive(Debug)]
@@ -22,12 +20,8 @@ pub struct Plan {
     pub scenarios: Vec<Scenario>,
     /// Combinations of qdevice and qnetd with which each scenario runs.
     pub pairings: Vec<Pairing>,
-    /// Suite to which the runs are limited.
-    pub suite: Option<Suite>,
     /// Number of scenarios that run at the same time.
     pub jobs: usize,
-    /// Number of scenarios that run at the same time if the processors have nothing else to do.
-    pub idle_jobs: usize,
     /// Number of runs of each scenario.
     pub repeat: usize,
     /// Options of random scenarios.
@@ -48,9 +42,6 @@ impl Plan {
         let mut once = Vec::new();
         for scenario in &self.scenarios {
             let mut pairings = self.pairings.clone();
-            if let Some(suite) = self.suite {
-                pairings.retain(|&pairing| Suite::of(scenario, pairing) == Some(suite));
-            }
             if scenario.with_pacemaker {
                 pairings.truncate(1);
             }
@@ -88,22 +79,14 @@ fn play_all(
 ) -> Result<()> {
     let queue = Mutex::new(jobs);
     let folder = RunFolder::new()?;
-    let starts = Mutex::new(());
     std::thread::scope(|threads| {
-        for job in 0..plan.idle_jobs.max(plan.jobs) {
-            let (queue, starts, folder) = (&queue, &starts, &folder);
-            threads.spawn(move || {
-                let next = || {
-                    if job >= plan.jobs {
-                        wait_for_idle_processors(queue, starts)?;
-                    }
-                    next(queue)
-                };
-                while let Some((scenario, pairing)) = next() {
+        for _ in 0..plan.jobs {
+            threads.spawn(|| {
+                while let Some((scenario, pairing)) = next(&queue) {
                     let name = format!("{}.{pairing}.{}", scenario.name, std::process::id());
                     let keep = plan.keep.as_ref().map(|all| all.join(name));
                     let stage = Stage {
-                        run: Some(folder),
+                        run: Some(&folder),
                         programs,
                         pairing,
                         random: plan.random,
@@ -149,66 +132,10 @@ fn job_queue<'a>(plan: &'a Plan, programs: &Programs, report: &Report) -> VecDeq
     queue
 }
 
-/// Waits until the processors are idle for a part of the time. `None` if no scenario is left.
-///
-/// One job at a time waits, so that the next one sees the load of the scenario that this one starts.
-fn wait_for_idle_processors(queue: &Mutex<VecDeque<Job<'_>>>, starts: &Mutex<()>) -> Option<()> {
-    let _turn = starts.lock().unwrap_or_else(PoisonError::into_inner);
-    loop {
-        let before = ProcessorTime::read()?;
-        interrupt::pause(IDLE_CHECK).ok()?;
-        if lock(queue).is_empty() {
-            return None;
-        }
-        if ProcessorTime::read()?.idle_share_since(&before) > ENOUGH_IDLE {
-            return Some(());
-        }
-    }
-}
-
-/// Duration of a measurement. A scenario needs most processor time in its first seconds.
-const IDLE_CHECK: Duration = Duration::from_secs(3);
-/// Part of the time for which the processors must be idle to start another scenario.
-const ENOUGH_IDLE: f64 = 0.35;
-
-/// Time of all processors since the start of the machine, in ticks.
-struct ProcessorTime {
-    idle: u64,
-    total: u64,
-}
-
-impl ProcessorTime {
-    /// Reads the first line of `/proc/stat`: `cpu`, then the time in each state. The fourth state is idle.
-    fn read() -> Option<Self> {
-        let text = std::fs::read_to_string("/proc/stat").ok()?;
-        let states: Vec<u64> = text
-            .lines()
-            .next()?
-            .split_whitespace()
-            .skip(1)
-            .take(8)
-            .filter_map(|ticks| ticks.parse().ok())
-            .collect();
-        Some(Self {
-            idle: *states.get(3)?,
-            total: states.iter().sum(),
-        })
-    }
-
-    #[expect(clippy::cast_precision_loss, reason = "a share needs no precision")]
-    fn idle_share_since(&self, earlier: &Self) -> f64 {
-        let total = self.total.saturating_sub(earlier.total).max(1);
-        self.idle.saturating_sub(earlier.idle) as f64 / total as f64
-    }
-}
-
-fn lock<'a, 'b>(queue: &'a Mutex<VecDeque<Job<'b>>>) -> MutexGuard<'a, VecDeque<Job<'b>>> {
-    queue.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 fn next<'a>(queue: &Mutex<VecDeque<Job<'a>>>) -> Option<Job<'a>> {
     interrupt::check().ok()?;
-    lock(queue).pop_front()
+    let mut queue = queue.lock().unwrap_or_else(PoisonError::into_inner);
+    queue.pop_front()
 }
 
 /// Runs a scenario. A panic counts as a failure of this scenario.
@@ -236,9 +163,7 @@ mod tests {
             let plan = Plan {
                 scenarios: vec![scenario],
                 pairings: vec![pairing],
-                suite: None,
                 jobs: 1,
-                idle_jobs: 0,
                 repeat: 1,
                 random: RandomRun::default(),
                 keep: None,

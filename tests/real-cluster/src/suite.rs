@@ -60,7 +60,7 @@ impl Suite {
     /// All suites.
     pub const ALL: [Self; 4] = [Self::Quick, Self::Usual, Self::Mixed, Self::Long];
 
-    /// Returns the name on the command line.
+    /// Returns the part of the tests' names that stands for the suite.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {

@@ -47,6 +47,7 @@ impl IsolatedTest<'_> {
             // Process ids start at 1 inside, so names made from them would collide in the shared directory.
             .env("TMPDIR", "/run")
             .env_remove("DBUS_SYSTEM_BUS_ADDRESS")
+            .env_remove(skip::LOG)
             .output()
             .unwrap();
         // `print!` is captured: the output appears only if the test fails, and not as the result of another test.

@@ -6,19 +6,25 @@
 //! }
 //! ```
 //!
-//! `cargo test` has no result "skipped" and prints `ok`. So a skip prints the line `skip  TEST: REASON`, and
-//! `cargo xtask test` counts that test as skipped. Call these functions in the test's own thread, which has its name.
+//! `cargo test` has no result "skipped" and prints `ok`. So a skip prints the line
+//! `skip  TEST: REASON` and appends it to the file `$SKIP_LOG`, which `cargo xtask test` lists at
+//! the end. Call these functions in the test's own thread, which has its name.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::fmt::Display;
+use std::fs::File;
 use std::io::{self, Write as _};
 use std::process::Command;
 use std::sync::LazyLock;
 use std::{env, thread};
 
 const MARK: &str = "skip  ";
+
+/// Variable that names the file of the skips. A test that [repeats](repeat) the skips of a child
+/// process removes it from that child's environment.
+pub const LOG: &str = "SKIP_LOG";
 
 thread_local! {
     static PRINTED: RefCell<BTreeSet<String>> = RefCell::default();
@@ -28,11 +34,37 @@ thread_local! {
 pub fn because(reason: impl Display) {
     let reason = reason.to_string().trim().replace('\n', " ");
     let thread = thread::current();
-    let line = format!("{MARK}{}: {reason}\n", thread.name().unwrap_or("a test"));
+    let name = thread.name().unwrap_or("a test");
+    let line = format!("{MARK}{name}: {reason}\n");
     if PRINTED.with_borrow_mut(|lines| lines.insert(line.clone())) {
         // `eprintln!` would be captured.
         let _ = io::stderr().write_all(line.as_bytes());
+        record(name, &reason);
     }
+}
+
+/// Appends a skip to the file `$SKIP_LOG`. Returns `false` if that variable is not set.
+///
+/// # Panics
+///
+/// The file cannot be written, so that nobody would learn of the skip.
+pub fn record(name: &str, reason: &str) -> bool {
+    let Some(path) = env::var_os(LOG) else {
+        return false;
+    };
+    File::options()
+        .append(true)
+        .open(path)
+        .and_then(|mut log| log.write_all(format!("{name}: {reason}\n").as_bytes()))
+        .expect("SKIP_LOG names a writable file");
+    true
+}
+
+/// Returns the reasons of the skips in the output of a program.
+pub fn reasons_in(output: &str) -> impl Iterator<Item = &str> {
+    output
+        .lines()
+        .filter_map(|line| Some(line.split_once(MARK)?.1.split_once(": ")?.1))
 }
 
 /// Skips the test if one of these programs or absolute paths is missing. Returns whether it is skipped.
@@ -84,8 +116,7 @@ pub fn may_create_namespaces() -> bool {
 
 /// Reports the skips in the standard error of a child process as skips of the current test.
 pub fn repeat(stderr: &str) {
-    let skips = stderr.lines().filter_map(|line| line.strip_prefix(MARK));
-    for (_, reason) in skips.filter_map(|skip| skip.split_once(": ")) {
+    for reason in reasons_in(stderr) {
         because(reason);
     }
 }

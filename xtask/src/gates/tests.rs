@@ -200,6 +200,14 @@ fn skip_must_not_only_be_printed() {
 }
 
 #[test]
+fn ignored_test_needs_an_expected_reason() {
+    let good = "#[ignore = \"needs programs of a release: beside.sh\"]";
+    for bad in ["#[ignore]", "    #[ignore = \"flaky\"]"] {
+        Trial::of("one way to skip").finds("a.rs", good, bad, "a.rs:1:");
+    }
+}
+
+#[test]
 fn fix_must_not_be_part_of_a_text() {
     let text = "const TEXT: &str = \"It fails. Fix: wait\";";
     let good = format!("#[cfg(test)]\nmod tests {{\n{text}\n}}\n");
@@ -219,10 +227,14 @@ fn contents_must_match_the_installed_files() {
 
 #[test]
 fn licence_must_be_allowed() {
+    if !crate::machine::succeeds(env!("CARGO"), &["deny", "--version"]) {
+        return skip::because("deny is not installed");
+    }
     let trial = Trial::of("licences and sources of crates").with_package();
+    trial.write("deny.toml", include_str!("../../../deny.toml"));
     let good = trial.read("Cargo.toml");
     let bad = good.replace("MIT", "GPL-3.0");
-    trial.finds("Cargo.toml", &good, &bad, "\"GPL-3.0\" is not allowed");
+    trial.finds("Cargo.toml", &good, &bad, "cargo deny: exit status");
 }
 
 #[test]

@@ -2,6 +2,20 @@
 
 use crate::test::{Stage, Test};
 
+/// Checks of CI that are not Rust tests. They run beside the scenarios, so they have a low priority.
+const CI: &[(&str, &str)] = &[
+    ("gates", r#"nice "$BUILT/xtask" gates"#),
+    (
+        "doc-examples",
+        "nice cargo test --locked --workspace --all-features --doc",
+    ),
+    // This installs a second toolchain.
+    (
+        "oldest-rust",
+        r#"if [ "${CI:-}" = true ]; then "$BUILT/xtask" oldest-rust; else echo "skip  oldest Rust: CI is not true"; fi"#,
+    ),
+];
+
 /// Checks that need no packages.
 const SOURCE: &[(&str, &str)] = &[
     // A sample for the budgets in tests/sim/budgets.txt. Further worlds belong in the search.
@@ -112,6 +126,7 @@ const SEARCH: &[(&str, &str)] = &[
 pub(crate) fn all() -> Vec<Test> {
     let mut tests = Vec::new();
     for (stage, commands) in [
+        (Stage::Ci, CI),
         (Stage::Source, SOURCE),
         (Stage::Compare, COMPARE),
         (Stage::Search, SEARCH),

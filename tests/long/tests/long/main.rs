@@ -1,4 +1,4 @@
-//! Scenarios, package trials, campaigns and searches as named tests. `cargo xtask nightly` runs them with cargo-nextest.
+//! Scenarios, package trials, campaigns and searches as named tests. `cargo xtask test --all` and `cargo xtask nightly` run them with cargo-nextest.
 //!
 //! They take hours and most need root, so they are ignored unless you ask for them. Their time limits and concurrency are in
 //! `.config/nextest.toml`.

@@ -40,7 +40,7 @@ pub(crate) enum Stage {
     Clone,
     /// Searches for new faults, which do not block a release.
     Search,
-    /// Tests that `cargo xtask test --all` runs without nextest.
+    /// Tests that `cargo xtask test --all` runs.
     Ci,
 }
 
@@ -73,35 +73,44 @@ impl Test {
 
     pub(crate) fn into_trial(self) -> Trial {
         let name = self.name.clone();
-        let run = move || match self.run().map_err(|error| format!("{error:#}"))? {
-            None => Ok(Completion::Completed),
-            // nextest sees only the exit status, and would report an ignored test as passed.
-            Some(reason) if env::var_os("NEXTEST").is_some() => {
-                Err(format!("cannot run: {reason}").into())
+        let run = move || {
+            let reasons = self.run().map_err(|error| format!("{error:#}"))?;
+            if reasons.is_empty() {
+                return Ok(Completion::Completed);
             }
-            Some(reason) => Ok(Completion::ignored_with(reason)),
+            let mut is_recorded = false;
+            for reason in &reasons {
+                is_recorded = skip::record(&self.name, reason);
+            }
+            let text = reasons.join("; ");
+            // nextest sees only the exit status, and would report an ignored test as passed.
+            if env::var_os("NEXTEST").is_some() && !is_recorded {
+                return Err(format!("cannot run: {text}").into());
+            }
+            Ok(Completion::ignored_with(text))
         };
         Trial::ignorable_test(name, run).with_ignored_flag(true)
     }
 
-    /// Runs the command, repeatedly for a search. Returns the reason if the test or a part of it was skipped.
-    fn run(&self) -> Result<Option<String>> {
-        let needs_namespaces = ![Stage::Source, Stage::Search].contains(&self.stage);
+    /// Runs the command, repeatedly for a search. Returns the reasons for which the test or
+    /// parts of it were skipped.
+    fn run(&self) -> Result<Vec<String>> {
+        let needs_namespaces = ![Stage::Source, Stage::Search, Stage::Ci].contains(&self.stage);
         if needs_namespaces && !skip::may_create_namespaces() {
-            return Ok(Some(skip::NO_NAMESPACES.to_owned()));
+            return Ok(vec![skip::NO_NAMESPACES.to_owned()]);
         }
         let minutes = env::var("SEARCH_MINUTES").map_or(Ok(0), |text| text.parse())?;
         let end = Moment::now() + Duration::from_secs(60) * minutes;
         loop {
             interrupt::check()?;
             let skipped = self.run_once()?;
-            if skipped.is_some() || self.stage != Stage::Search || end.left().is_zero() {
+            if !skipped.is_empty() || self.stage != Stage::Search || end.left().is_zero() {
                 return Ok(skipped);
             }
         }
     }
 
-    fn run_once(&self) -> Result<Option<String>> {
+    fn run_once(&self) -> Result<Vec<String>> {
         let seed = RandomState::new().hash_one(()) >> 32;
         let command = self.command.replace("$SEED", &seed.to_string());
         // The random number keeps a later run from overwriting the logs of a failure.
@@ -113,7 +122,10 @@ impl Test {
         let status = wait(start(&command, &logs)?, &logs)?;
         let output = fs::read(logs.join("output"))?;
         let output = String::from_utf8_lossy(&output);
-        print!("{output}");
+        // `cargo test` does not capture the output, and would mix that of several tests.
+        if !status.success() || env::var_os("NEXTEST").is_some() {
+            print!("{output}");
+        }
         ensure!(
             status.success(),
             "{command}: {status}\nThe logs are in {}.",
@@ -128,10 +140,7 @@ impl Test {
             "{command}: no test has run"
         );
         fs::remove_dir_all(&logs)?;
-        let skipped = output
-            .lines()
-            .find_map(|line| line.split_once("skip  ")?.1.split_once(": "));
-        Ok(skipped.map(|(_, reason)| reason.to_owned()))
+        Ok(skip::reasons_in(&output).map(str::to_owned).collect())
     }
 }
 
@@ -148,6 +157,7 @@ fn start(command: &str, logs: &Path) -> Result<Child> {
         .env("TEST_LOGS", logs)
         .env(cleanup::MARK, logs)
         .env("CARGO_TERM_COLOR", "never")
+        .env_remove(skip::LOG)
         .stdin(Stdio::null())
         .stdout(output.try_clone()?)
         .stderr(output);
