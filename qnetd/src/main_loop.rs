@@ -24,8 +24,8 @@ pub(crate) struct MainLoop {
     /// File that keeps the votes from a clean stop until the next start. `None` if disabled.
     pub(crate) state_file: Option<StateFile>,
     pub(crate) alarm: Alarm,
-    /// Receives reloaded keys. It is closed if TLS is disabled.
-    pub(crate) renewed_keys: mpsc::Receiver<Keys>,
+    /// Receives reloaded keys. `None` if TLS is disabled.
+    pub(crate) renewed_keys: Option<mpsc::Receiver<Keys>>,
     /// Receives the results of nodes that join with a token.
     pub(crate) join_notices: mpsc::Receiver<Notice>,
     pub(crate) requests: Requests<HubRequest>,
@@ -83,7 +83,7 @@ impl MainLoop {
                     }
                     IpcEvent::ShutdownAnswered => shutdown.notify_one(),
                 },
-                Some(keys) = self.renewed_keys.recv() => {
+                Some(keys) = next(&mut self.renewed_keys) => {
                     hub.lock().perform(|server, now, _| identity.reloaded(server, now, keys.identity));
                     hub.lock().replace_keys(keys);
                 }
@@ -115,5 +115,13 @@ impl MainLoop {
         }
         hub.handle(Event::Shutdown);
         Ok(())
+    }
+}
+
+/// Returns the next message. Never completes without a queue.
+async fn next<T>(queue: &mut Option<mpsc::Receiver<T>>) -> Option<T> {
+    match queue {
+        Some(queue) => queue.recv().await,
+        None => std::future::pending().await,
     }
 }

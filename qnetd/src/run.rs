@@ -164,13 +164,11 @@ fn serve(cli: &Cli, readiness: &mut Option<Readiness>) -> Result<(), Fatal> {
         let (requests, hub_requests, certificate_events) = Requests::new();
         let hooks = publish_events(cli, &event_publisher, hub_requests);
         let (join_results, join_notices) = mpsc::channel(JOIN_NOTICES);
-        let (mut tls, mut joins) = (None, None);
-        // Without TLS, this queue stays closed, like that of the join notices.
-        let (_, mut renewed_keys) = mpsc::channel(1);
+        let (mut tls, mut joins, mut renewed_keys) = (None, None, None);
         if let (Some((keys, follower)), Some(handshakes), Some(dir)) = (keys, handshakes, database)
         {
             let follower = follower.follow(certificate_events);
-            renewed_keys = follower.map_err(crit("Can't handle signals"))?;
+            renewed_keys = Some(follower.map_err(crit("Can't handle signals"))?);
             joins = Some(Joins::new(dir, handshakes.clone(), join_results));
             tls = Some(Tls { keys, handshakes });
         }

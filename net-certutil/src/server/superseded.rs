@@ -13,7 +13,7 @@ use std::path::Path;
 /// Lists the certificates of the server whose database is in `dir`.
 pub(crate) fn listing(dir: &Path) -> Result<Listing, CertError> {
     let mut listing = Listing::read(dir, Side::Server)?;
-    mark(dir, &mut listing.entries);
+    mark(dir, listing.entries_mut());
     Ok(listing)
 }
 

@@ -96,7 +96,7 @@ pub(super) fn issue(
     Database::existing_files(dir)?;
     let address = request.address(dir, listener)?;
     let warnings = address.warnings(listener);
-    let (host, port) = (address.host.clone(), address.port);
+    let (host, port) = address.host_and_port();
     let locked = lock(dir)?;
     request.check_uniqueness(dir, &name)?;
     let joined = JoinedDir::create(&locked, owner_of(dir))?;

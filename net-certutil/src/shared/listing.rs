@@ -15,7 +15,7 @@ pub struct Listing {
     dir: PathBuf,
     side: Side,
     now: DateTime<Utc>,
-    pub(crate) entries: Vec<Entry>,
+    entries: Vec<Entry>,
 }
 
 impl Listing {
@@ -27,6 +27,10 @@ impl Listing {
             side,
             now,
         })
+    }
+
+    pub(crate) fn entries_mut(&mut self) -> &mut [Entry] {
+        &mut self.entries
     }
 
     pub(crate) fn print(&self, env: &mut Env<'_>, format: Format) {

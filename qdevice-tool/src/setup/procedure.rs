@@ -68,12 +68,7 @@ impl Procedure<'_> {
         }
         let mut state = None;
         if plan.goal == Goal::Running {
-            let wait = Wait {
-                before: &before,
-                socket: self.socket.clone(),
-                votequorum: self.votequorum,
-            };
-            let takes_over = self.wish.takes_over();
+            let (wait, takes_over) = (self.wait(&before), self.wish.takes_over());
             self.change.wait_for("For the vote, or for the other nodes");
             let has_peers = before
                 .node()?
@@ -123,6 +118,10 @@ impl Procedure<'_> {
             }
             (None, goal) => result::report_goal(&after, goal, self.change),
         }
+    }
+
+    fn wait<'s>(&self, before: &'s Site) -> Wait<'s> {
+        Wait::new(before, self.socket.clone(), self.votequorum)
     }
 
     /// Performs the missing steps. Returns the site before the first one, and the last plan.

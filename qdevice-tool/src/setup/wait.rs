@@ -42,12 +42,20 @@ pub(super) enum State {
 #[derive(Debug)]
 pub(super) struct Wait<'a> {
     /// The site before the first step.
-    pub(super) before: &'a Site,
-    pub(super) socket: PathBuf,
-    pub(super) votequorum: Votequorum,
+    before: &'a Site,
+    socket: PathBuf,
+    votequorum: Votequorum,
 }
 
-impl Wait<'_> {
+impl<'a> Wait<'a> {
+    pub(super) const fn new(before: &'a Site, socket: PathBuf, votequorum: Votequorum) -> Self {
+        Self {
+            before,
+            socket,
+            votequorum,
+        }
+    }
+
     /// Waits for the vote, or until another state has lasted for longer than the nodes need to hear of each other.
     pub(super) fn until_steady(&self) -> Result<State> {
         let mut last = None;

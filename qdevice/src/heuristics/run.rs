@@ -10,12 +10,26 @@ use std::collections::BTreeMap;
 pub(super) struct Run {
     pub(super) number: u32,
     pub(super) deadline: Time,
-    pub(super) began: Time,
+    began: Time,
     /// Results by command name; `None` until the command has exited.
-    pub(super) commands: BTreeMap<String, Option<CommandResult>>,
+    commands: BTreeMap<String, Option<CommandResult>>,
 }
 
 impl Run {
+    pub(super) fn new(
+        number: u32,
+        began: Time,
+        deadline: Time,
+        names: impl Iterator<Item = String>,
+    ) -> Self {
+        Self {
+            number,
+            deadline,
+            began,
+            commands: names.map(|name| (name, None)).collect(),
+        }
+    }
+
     /// Adds the result of a command. Returns the result of the run as soon as it is certain.
     ///
     /// The run fails as soon as one command fails. If a command only finds the node passive, the result is undefined. The

@@ -102,12 +102,12 @@ impl WorkerLoop {
             timeout,
             commands,
         } = request;
-        self.run = Some(Run {
-            number: run,
-            began: now,
-            deadline: now.after(timeout),
-            commands: commands.keys().map(|name| (name.clone(), None)).collect(),
-        });
+        self.run = Some(Run::new(
+            run,
+            now,
+            now.after(timeout),
+            commands.keys().cloned(),
+        ));
         let others = self.groups.len() + self.starting;
         if others + commands.len() > self.limits.max_processes {
             let max_processes = self.limits.max_processes;

@@ -20,8 +20,8 @@ use tool_common::supervisor::Supervisor;
 
 #[derive(Debug)]
 pub(super) struct TokenAddress {
-    pub(super) host: String,
-    pub(super) port: u16,
+    host: String,
+    port: u16,
     origin: Origin,
     /// A damaged file of earlier addresses must not keep nodes from joining, so its error becomes a warning.
     fault_of_file: Option<CertError>,
@@ -60,6 +60,10 @@ impl TokenAddress {
             origin,
             fault_of_file: remembered.err(),
         })
+    }
+
+    pub(super) fn host_and_port(&self) -> (String, u16) {
+        (self.host.clone(), self.port)
     }
 
     /// Stores the value of `--host` for later tokens. A file that cannot be read stays as it is.
