@@ -9,7 +9,9 @@ use libqdevice::client::{ClientConfig, QdeviceSettings};
 use libqdevice::events::Event;
 use libqdevice::io::log::tell;
 use libqdevice::report::Certificate;
-use libqdevice::tls::{Connector, Follower, Lifetime, Loaded, warn_without_trust, with_remedy};
+use libqdevice::tls::{
+    Certificates, Connector, Follower, Lifetime, Loaded, warn_without_trust, with_remedy,
+};
 use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -80,8 +82,10 @@ impl KeySource {
             connector: Connector::new(own.as_ref(), &identity.anchors, &self.server_name)?,
             certificates: lifetimes.iter().filter_map(Lifetime::report).collect(),
         };
-        let lifetimes = Ok(lifetimes);
-        Ok(Loaded { value, lifetimes })
+        Ok(Loaded {
+            value,
+            certificates: Certificates::New(lifetimes),
+        })
     }
 
     /// Reads the certificate database at the start of the daemon.
@@ -107,8 +111,10 @@ impl KeySource {
             connector: Connector::new(None, &Anchors::default(), &self.server_name)?,
             certificates: Vec::new(),
         };
-        let lifetimes = Ok(Vec::new());
-        Ok(Loaded { value, lifetimes })
+        Ok(Loaded {
+            value,
+            certificates: Certificates::New(Vec::new()),
+        })
     }
 
     /// Warns if the certificate is for another cluster.

@@ -7,7 +7,9 @@ use libqdevice::certs::{
 };
 use libqdevice::io::log::tell;
 use libqdevice::report::Certificate;
-use libqdevice::tls::{Acceptor, ClientCertificate, Lifetime, Loaded, warn_without_trust};
+use libqdevice::tls::{
+    Acceptor, Certificates, ClientCertificate, Lifetime, Loaded, warn_without_trust,
+};
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::{Mutex, PoisonError};
@@ -80,7 +82,7 @@ impl KeySource {
         keys.acceptor.deny(denied);
         Ok(Loaded {
             value: keys,
-            lifetimes: Err(error),
+            certificates: Certificates::Old { fault: error },
         })
     }
 
@@ -111,7 +113,7 @@ impl KeySource {
                 identity: server_identity,
                 certificates,
             },
-            lifetimes: Ok(lifetimes),
+            certificates: Certificates::New(lifetimes),
         })
     }
 

@@ -18,8 +18,17 @@ use tokio::time::{Instant, timeout_at};
 pub struct Loaded<T> {
     /// Keys and certificates in the form that the daemon needs.
     pub value: T,
-    /// Certificates to monitor for expiry, or the reason why `value` still has the old ones, although its other parts are new.
-    pub lifetimes: Result<Vec<Lifetime>, CertError>,
+    /// State of the certificates in `value`.
+    pub certificates: Certificates,
+}
+
+/// Whether a load has replaced the certificates.
+#[derive(Debug)]
+pub enum Certificates {
+    /// They were read from the database, and are to be monitored for expiry.
+    New(Vec<Lifetime>),
+    /// The database could not be read, so only the other parts of the value are new.
+    Old { fault: CertError },
 }
 
 /// Warns if no CA in the database in `dir` is marked as trusted.
@@ -56,17 +65,21 @@ impl<T: Send + 'static> Follower<T> {
     pub fn begin(dir: PathBuf, side: Side, load: Arc<Load<T>>) -> Result<(T, Self), CertError> {
         // The watch starts before loading, so that changes made meanwhile cause a reload.
         let watch = Watch::new(&dir);
-        let Loaded { value, lifetimes } = load()?;
+        let loaded = load()?;
+        let lifetimes = match loaded.certificates {
+            Certificates::New(lifetimes) => lifetimes,
+            Certificates::Old { fault } => return Err(fault),
+        };
         let follower = Self {
             watch,
             dir,
             side,
-            lifetimes: lifetimes?,
+            lifetimes,
             load,
             news: None,
             last_fault: None,
         };
-        Ok((value, follower))
+        Ok((loaded.value, follower))
     }
 
     /// Starts a task that reloads the database after changes. Returns a channel for the reloaded
@@ -142,21 +155,24 @@ impl<T: Send + 'static> Follower<T> {
     async fn reload(&mut self) -> Option<T> {
         let load = Arc::clone(&self.load);
         let loaded = tokio::task::spawn_blocking(move || load()).await.ok()?;
-        let (value, lifetimes) = match loaded {
-            Ok(loaded) => (Some(loaded.value), loaded.lifetimes),
-            Err(error) => (None, Err(error)),
+        let loaded = match loaded {
+            Ok(loaded) => loaded,
+            Err(error) => {
+                self.report_fault(&error);
+                return None;
+            }
         };
-        match lifetimes {
-            Ok(lifetimes) => {
+        match loaded.certificates {
+            Certificates::New(lifetimes) => {
                 self.lifetimes = lifetimes;
                 self.last_fault = None;
                 let directory = self.dir.display().to_string();
                 let event = EventKind::CertificatesReloaded { directory }.into();
                 self.report(Level::Notice, event);
             }
-            Err(error) => self.report_fault(&error),
+            Certificates::Old { fault } => self.report_fault(&fault),
         }
-        value
+        Some(loaded.value)
     }
 
     /// Reports that the old certificates stay in use, unless the last reload failed in the same way.

@@ -23,6 +23,6 @@ mod watch;
 pub use acceptor::{Acceptor, ClientCertificate, Shown};
 pub use connector::{Connector, Misdated};
 pub use fault::{Fix, TlsFault};
-pub use follow::{Follower, Load, Loaded, warn_without_trust, with_remedy};
+pub use follow::{Certificates, Follower, Load, Loaded, warn_without_trust, with_remedy};
 pub use lifetime::{Ending, Lifetime};
 pub use transport::Transport;
