@@ -1,3 +1,4 @@
+use crate::trace::numbers::{list, msg, opt};
 use crate::trace::{Frame, Slot};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -170,9 +171,12 @@ impl AcceptedState {
         let Some(connection) = self.connections.get_mut(slot) else {
             return;
         };
-        let membership = frame.kind == 10 && frame.value(18) == Some(&[2]);
-        match frame.value(13) {
-            Some(ring) if frame.kind == 3 || membership => connection.sent_ring = Some(ring.into()),
+        let membership = frame.kind == msg::NODE_LIST
+            && frame.value(opt::LIST_KIND) == Some(&list::MEMBERSHIP.to_be_bytes()[3..]);
+        match frame.value(opt::RING_ID) {
+            Some(ring) if frame.kind == msg::INIT || membership => {
+                connection.sent_ring = Some(ring.into());
+            }
             _ => {}
         }
     }
@@ -187,19 +191,23 @@ impl AcceptedState {
     ) -> Option<ClusterEvent> {
         let connection = self.connections.get_mut(slot)?;
         match (frame.kind, answer.kind) {
-            (0, 1) => {
-                connection.name = frame.value(1).map(Into::into);
+            (msg::PREINIT, msg::PREINIT_REPLY) => {
+                connection.name = frame.value(opt::CLUSTER_NAME).map(Into::into);
                 None
             }
-            (3, 4) if answer.number(6) == Some(0) => {
+            (msg::INIT, msg::INIT_REPLY) if answer.number(opt::ERROR_CODE) == Some(0) => {
                 connection.member = Member::admitted(connection.name.clone()?, frame, kap);
                 None
             }
-            (6, 7) => {
+            (msg::SET_OPTION, msg::SET_OPTION_REPLY) => {
                 connection.member.as_mut()?.change_options(frame);
                 None
             }
-            (10, 11) | (12, 13) | (16, 17) => connection.member.as_mut()?.report(frame),
+            (msg::NODE_LIST, msg::NODE_LIST_REPLY)
+            | (msg::ASK_FOR_VOTE, msg::ASK_FOR_VOTE_REPLY)
+            | (msg::HEURISTICS_CHANGE, msg::HEURISTICS_CHANGE_REPLY) => {
+                connection.member.as_mut()?.report(frame)
+            }
             _ => None,
         }
     }
@@ -209,16 +217,16 @@ impl Member {
     fn admitted(cluster: Vec<u8>, frame: &Frame, kap: bool) -> Option<Self> {
         Some(Self {
             cluster,
-            node: frame.number(9)?,
-            algorithm: frame.number(11)?,
-            tie: Tie::read(frame.value(21)?)?,
-            heartbeat: frame.number(12)?,
+            node: frame.number(opt::NODE_ID)?,
+            algorithm: frame.number(opt::ALGORITHM)?,
+            tie: Tie::read(frame.value(opt::TIE_BREAKER)?)?,
+            heartbeat: frame.number(opt::HEARTBEAT)?,
             admission: frame.clone(),
             kap,
             kap_default: true,
             config: Vec::new(),
             config_version: None,
-            ring: frame.value(13)?.into(),
+            ring: frame.value(opt::RING_ID)?.into(),
             membership: Vec::new(),
             heuristics: 0,
             is_quorate: false,
@@ -234,10 +242,10 @@ impl Member {
     }
 
     fn change_options(&mut self, frame: &Frame) {
-        if let Some(heartbeat) = frame.number(12) {
+        if let Some(heartbeat) = frame.number(opt::HEARTBEAT) {
             self.heartbeat = heartbeat;
         }
-        if let Some(kap) = frame.number(23) {
+        if let Some(kap) = frame.number(opt::KEEP_ACTIVE_PARTITION) {
             self.kap = kap == 1;
             self.kap_default = false;
         }
@@ -246,25 +254,36 @@ impl Member {
     /// Stores the content of a report.
     fn report(&mut self, frame: &Frame) -> Option<ClusterEvent> {
         let before = Box::new(self.clone());
-        let ids = || frame.values(17).filter_map(node_id).collect::<Vec<u32>>();
-        if let (10, Some(2 | 3), Some(quorate)) = (frame.kind, frame.number(18), frame.number(20)) {
+        let ids = || {
+            frame
+                .values(opt::NODE_INFO)
+                .filter_map(node_id)
+                .collect::<Vec<u32>>()
+        };
+        if let (msg::NODE_LIST, Some(list::MEMBERSHIP | list::QUORUM), Some(quorate)) = (
+            frame.kind,
+            frame.number(opt::LIST_KIND),
+            frame.number(opt::QUORATE),
+        ) {
             self.is_quorate = quorate == 1;
         }
-        let trigger = match (frame.kind, frame.number(18)) {
-            (10, Some(kind @ (0 | 1))) => {
+        let trigger = match (frame.kind, frame.number(opt::LIST_KIND)) {
+            (msg::NODE_LIST, Some(kind @ (list::INITIAL_CONFIG | list::CHANGED_CONFIG))) => {
                 self.config = ids();
-                self.config_version = frame.value(14).map(Into::into);
-                Trigger::Config { initial: kind == 0 }
+                self.config_version = frame.value(opt::CONFIG_VERSION).map(Into::into);
+                Trigger::Config {
+                    initial: kind == list::INITIAL_CONFIG,
+                }
             }
-            (10, Some(2)) => {
+            (msg::NODE_LIST, Some(list::MEMBERSHIP)) => {
                 self.membership = ids();
-                self.ring = frame.value(13)?.into();
+                self.ring = frame.value(opt::RING_ID)?.into();
                 self.heuristics = heuristics(frame);
                 Trigger::Membership
             }
-            (10, _) => Trigger::Quorum,
-            (12, _) => Trigger::Question,
-            (16, _) => {
+            (msg::NODE_LIST, _) => Trigger::Quorum,
+            (msg::ASK_FOR_VOTE, _) => Trigger::Question,
+            (msg::HEURISTICS_CHANGE, _) => {
                 self.heuristics = heuristics(frame);
                 Trigger::Heuristics
             }
@@ -292,7 +311,7 @@ impl Tie {
 }
 
 fn heuristics(frame: &Frame) -> i32 {
-    match frame.number(22) {
+    match frame.number(opt::HEURISTICS) {
         Some(1) => 1,
         Some(2) => -1,
         _ => 0,
@@ -301,5 +320,5 @@ fn heuristics(frame: &Frame) -> i32 {
 
 /// Returns the node id of a node list entry. If there are several ids, the last one counts.
 fn node_id(entry: &[u8]) -> Option<u32> {
-    Frame::decode(0, entry).number(9)
+    Frame::decode(0, entry).number(opt::NODE_ID)
 }

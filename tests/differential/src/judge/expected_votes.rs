@@ -3,6 +3,7 @@ use super::ffsplit::{ClusterState, Outcome, Quirk};
 use super::node_lists::NodeLists;
 use super::votes::Vote;
 use crate::trace::Slot;
+use crate::trace::numbers::algo;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Rules that determine the expected votes.
@@ -104,7 +105,10 @@ impl ExpectedVotes {
             self.cases.remove(&event.cluster);
             return;
         }
-        if members.iter().any(|member| member.algorithm != 1) {
+        if members
+            .iter()
+            .any(|member| member.algorithm != algo::FFSPLIT)
+        {
             return;
         }
         let case = self.cases.entry(event.cluster.clone()).or_default();

@@ -6,6 +6,7 @@
 //! - Q2: unit tests of `libqdevice::server`
 
 use super::{AcceptedState, Member, Tie};
+use crate::trace::numbers::{algo, msg, opt};
 use crate::trace::{Frame, Piece, Slot, Step};
 use std::collections::BTreeSet;
 use test_support::servers::Release;
@@ -43,7 +44,7 @@ pub fn leads_to_q1(state: &AcceptedState, slot: &Slot) -> bool {
         .filter(|(other, _)| *other != slot)
         .map(|(_, member)| member)
         .collect();
-    leaving.algorithm == 1
+    leaving.algorithm == algo::FFSPLIT
         && !matches!(leaving.tie, Tie::Node(_))
         && others.iter().all(|other| other.config.is_empty())
         && others.iter().any(|other| other.membership.is_empty())
@@ -54,16 +55,21 @@ fn is_rejected_since_u1(state: &AcceptedState, slot: &Slot, frames: &[Frame]) ->
     let named = state
         .connection(slot)
         .is_some_and(|connection| connection.name.is_some());
-    let preinits = frames.iter().filter(|frame| frame.kind == 0).count();
+    let preinits = frames
+        .iter()
+        .filter(|frame| frame.kind == msg::PREINIT)
+        .count();
     let repeats = |frame: &Frame| {
         let mut seen = BTreeSet::new();
         let body = Frame::decode(frame.kind, &frame.body_bytes()).body;
         body.iter().any(|piece| match piece {
-            Piece::Option(kind, _) => *kind < 24 && *kind != 17 && !seen.insert(*kind),
+            Piece::Option(kind, _) => {
+                *kind <= opt::LAST && *kind != opt::NODE_INFO && !seen.insert(*kind)
+            }
             Piece::Filler(..) | Piece::Raw(_) | Piece::Zeros(_) => false,
         })
     };
-    let is_empty = |frame: &Frame| frame.kind < 18 && frame.body_bytes().is_empty();
+    let is_empty = |frame: &Frame| frame.kind <= msg::LAST && frame.body_bytes().is_empty();
     preinits > usize::from(!named) || frames.iter().any(|frame| is_empty(frame) || repeats(frame))
 }
 
@@ -75,20 +81,29 @@ fn leads_to_q2(state: &AcceptedState, slot: &Slot, frame: &Frame) -> bool {
     };
     let Some(member) = &connection.member else {
         // Node 0 cannot send a configuration, so the servers could not be compared after it disconnects.
-        return frame.kind == 3 && frame.number(9) == Some(0);
+        return frame.kind == msg::INIT && frame.number(opt::NODE_ID) == Some(0);
     };
     let same_words = |option| frame.value(option) == member.admission.value(option);
-    frame.kind == 3
+    frame.kind == msg::INIT
         && (frame.body.len() != member.admission.body.len()
-            || ![9, 11, 12, 13, 21].into_iter().all(same_words)
-            || frame.value(13) != Some(&member.ring)
-            || frame.number(12) != Some(member.heartbeat)
+            || ![
+                opt::NODE_ID,
+                opt::ALGORITHM,
+                opt::HEARTBEAT,
+                opt::RING_ID,
+                opt::TIE_BREAKER,
+            ]
+            .into_iter()
+            .all(same_words)
+            || frame.value(opt::RING_ID) != Some(&member.ring)
+            || frame.number(opt::HEARTBEAT) != Some(member.heartbeat)
             || !member.kap_default)
 }
 
 /// Whether the server may close the connection after this message.
 fn may_end(frame: &Frame, send_limit: usize) -> bool {
-    frame.kind == 2 || (frame.kind == 8 && frame.encode().len() > send_limit)
+    frame.kind == msg::STARTTLS
+        || (frame.kind == msg::ECHO_REQUEST && frame.encode().len() > send_limit)
 }
 
 /// Whether these messages belong to a cluster with control characters in its name. Our server
@@ -101,9 +116,9 @@ fn leads_to_q37(state: &AcceptedState, slot: &Slot, frames: &[Frame]) -> bool {
         |name: Option<&[u8]>| name.is_some_and(|name| name.iter().any(u8::is_ascii_control));
     forges_lines(named)
         || (frames.len() > 1
-            && frames
-                .iter()
-                .any(|frame| frame.kind == 0 && forges_lines(frame.value(1))))
+            && frames.iter().any(|frame| {
+                frame.kind == msg::PREINIT && forges_lines(frame.value(opt::CLUSTER_NAME))
+            }))
 }
 
 /// Whether the replies to these messages would be ambiguous if the messages were sent at once.
@@ -113,9 +128,11 @@ fn has_ambiguous_replies(frames: &[Frame], send_limit: usize) -> bool {
     if frames.len() < 2 {
         return false;
     }
-    let admission = frames.iter().position(|frame| frame.kind == 3);
+    let admission = frames.iter().position(|frame| frame.kind == msg::INIT);
     let after_admission = &frames[admission.map_or(frames.len(), |at| at + 1)..];
-    frames.iter().any(|frame| matches!(frame.kind, 2 | 15))
-        || after_admission.iter().any(|frame| frame.kind == 3)
+    frames
+        .iter()
+        .any(|frame| matches!(frame.kind, msg::STARTTLS | msg::VOTE_INFO_REPLY))
+        || after_admission.iter().any(|frame| frame.kind == msg::INIT)
         || (admission.is_some() && frames.iter().any(|frame| may_end(frame, send_limit)))
 }

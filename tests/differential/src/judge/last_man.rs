@@ -4,6 +4,7 @@ use super::accepted_state::{Member, Tie};
 use super::ffsplit::Outcome;
 use super::node_lists::{NodeLists, set};
 use super::serving::Serving;
+use crate::trace::numbers::algo;
 use std::collections::BTreeSet;
 
 /// State of a cluster between decisions.
@@ -30,7 +31,7 @@ impl LmsRules {
             return Outcome::Unsettled;
         };
         // Sequence number 0 means that no ring has formed yet.
-        parts.retain(|part| part.nodes[0].algorithm != 3 || part.nodes[0].ring_seq() != 0);
+        parts.retain(|part| part.nodes[0].algorithm != algo::LMS || part.nodes[0].ring_seq() != 0);
         let allowed: Vec<&Part<'_>> = parts
             .iter()
             .filter(|p| !self.keeps_out(p, &parts))

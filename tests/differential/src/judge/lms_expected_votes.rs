@@ -4,6 +4,7 @@ use super::ffsplit::Outcome;
 use super::last_man::{LmsRules, omits_itself};
 use super::votes::Vote;
 use crate::trace::Slot;
+use crate::trace::numbers::algo;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Rows of `tests/differences.md` with the rules of lms and 2nodelms. The model of the C server has them all.
@@ -46,13 +47,13 @@ impl LmsExpectedVotes {
             self.cases.remove(cluster);
             return;
         };
-        if !matches!(algorithm, 2 | 3) {
+        if !matches!(algorithm, algo::TWO_NODE_LMS | algo::LMS) {
             return;
         }
         let case = self
             .cases
             .entry(cluster.clone())
-            .or_insert_with(|| Case::new(algorithm == 2));
+            .or_insert_with(|| Case::new(algorithm == algo::TWO_NODE_LMS));
         case.handle_event(event, &after);
         case.rules.record_lists(&after);
     }

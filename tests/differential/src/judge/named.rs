@@ -7,6 +7,7 @@ use super::AcceptedState;
 use super::ffsplit::Quirk;
 use super::lms_expected_votes::OTHER_RULES;
 use crate::servers::Event;
+use crate::trace::numbers::{msg, opt};
 use crate::trace::{Frame, Piece, Slot};
 use std::collections::BTreeSet;
 
@@ -67,12 +68,12 @@ pub fn convert(exchange: &Exchange<'_>, events: &mut [Event]) -> Vec<&'static st
 /// Converts the reply to an empty message of unknown type. The C server sends "no error", our server sends the error
 /// "unsupported message". [Q8 in tests/differences.md]
 fn empty_unknown_types_are_unsupported(_: &Exchange<'_>, events: &mut [Event]) {
-    let no_error = Frame::new(5, [(6, vec![0, 0])]);
+    let no_error = Frame::new(msg::SERVER_ERROR, [(opt::ERROR_CODE, vec![0, 0])]);
     for one in events {
         if one.frame().as_ref() == Some(&no_error) {
             *one = Event::Message {
-                kind: 5,
-                body: Frame::new(5, [(6, vec![0, 4])]).body_bytes(),
+                kind: msg::SERVER_ERROR,
+                body: Frame::new(msg::SERVER_ERROR, [(opt::ERROR_CODE, vec![0, 4])]).body_bytes(),
             };
         }
     }
@@ -83,14 +84,21 @@ fn empty_unknown_types_are_unsupported(_: &Exchange<'_>, events: &mut [Event]) {
 fn names_with_control_characters_are_refused(exchange: &Exchange<'_>, events: &mut [Event]) {
     let [frame] = exchange.sent else { return };
     let forges_lines = |name: &[u8]| name.iter().any(u8::is_ascii_control);
-    if frame.kind != 0 || !frame.value(1).is_some_and(forges_lines) {
+    if frame.kind != msg::PREINIT || !frame.value(opt::CLUSTER_NAME).is_some_and(forges_lines) {
         return;
     }
-    for one in events.iter_mut().filter(|one| one.kind() == Some(1)) {
-        let seq = frame.value(0).map(|seq| (0, seq.to_vec()));
+    for one in events
+        .iter_mut()
+        .filter(|one| one.kind() == Some(msg::PREINIT_REPLY))
+    {
+        let seq = frame.value(opt::SEQ).map(|seq| (opt::SEQ, seq.to_vec()));
         *one = Event::Message {
-            kind: 5,
-            body: Frame::new(5, seq.into_iter().chain([(6, vec![0, 9])])).body_bytes(),
+            kind: msg::SERVER_ERROR,
+            body: Frame::new(
+                msg::SERVER_ERROR,
+                seq.into_iter().chain([(opt::ERROR_CODE, vec![0, 9])]),
+            )
+            .body_bytes(),
         };
     }
 }
@@ -100,8 +108,8 @@ fn names_with_control_characters_are_refused(exchange: &Exchange<'_>, events: &m
 pub fn without_votes(events: &[Event]) -> Vec<Event> {
     events
         .iter()
-        .filter(|one| one.kind() != Some(14))
-        .map(|one| edit(one, |piece| !matches!(piece, Piece::Option(19, _))))
+        .filter(|one| one.kind() != Some(msg::VOTE_INFO))
+        .map(|one| edit(one, |piece| !matches!(piece, Piece::Option(opt::VOTE, _))))
         .collect()
 }
 
@@ -111,7 +119,7 @@ pub fn without_vote_seqs(events: &[Event]) -> Vec<Event> {
     events
         .iter()
         .map(|one| match one.kind() {
-            Some(14) => edit(one, |piece| !matches!(piece, Piece::Option(0, _))),
+            Some(msg::VOTE_INFO) => edit(one, |piece| !matches!(piece, Piece::Option(opt::SEQ, _))),
             _ => one.clone(),
         })
         .collect()
@@ -120,7 +128,15 @@ pub fn without_vote_seqs(events: &[Event]) -> Vec<Event> {
 /// Removes the options for which `keep` returns false. Changes only messages that contain a vote.
 fn edit(event: &Event, keep: impl Fn(&Piece) -> bool) -> Event {
     match (event, event.frame()) {
-        (Event::Message { kind, .. }, Some(mut frame)) if matches!(kind, 11 | 13 | 14 | 17) => {
+        (Event::Message { kind, .. }, Some(mut frame))
+            if matches!(
+                *kind,
+                msg::NODE_LIST_REPLY
+                    | msg::ASK_FOR_VOTE_REPLY
+                    | msg::VOTE_INFO
+                    | msg::HEURISTICS_CHANGE_REPLY
+            ) =>
+        {
             frame.body.retain(keep);
             Event::Message {
                 kind: *kind,

@@ -1,6 +1,7 @@
 use super::AcceptedState;
 use crate::servers::Event;
 use crate::trace::Slot;
+use crate::trace::numbers::{msg, opt};
 use std::collections::BTreeMap;
 
 /// Last vote that a node has received from the server. [C: qdevice-net-msg-received.c]
@@ -27,12 +28,17 @@ pub fn apply_votes(
         return;
     };
     for frame in events.iter().filter_map(Event::frame) {
-        if !matches!(frame.kind, 11 | 13 | 14 | 17)
-            || frame.value(13) != connection.sent_ring.as_deref()
+        if !matches!(
+            frame.kind,
+            msg::NODE_LIST_REPLY
+                | msg::ASK_FOR_VOTE_REPLY
+                | msg::VOTE_INFO
+                | msg::HEURISTICS_CHANGE_REPLY
+        ) || frame.value(opt::RING_ID) != connection.sent_ring.as_deref()
         {
             continue;
         }
-        let vote = match frame.number(19) {
+        let vote = match frame.number(opt::VOTE) {
             Some(1) => Vote::Ack,
             Some(2) => Vote::Nack,
             Some(3 | 4) => Vote::Nothing,

@@ -4,6 +4,7 @@ use super::failure::Fault;
 use super::scenario_run::ScenarioRun;
 use crate::judge::{AcceptedState, Exchange, convert, without_vote_seqs, without_votes};
 use crate::servers::{Event, ReceivedEvents};
+use crate::trace::numbers::algo;
 use crate::trace::{Frame, Slot};
 use std::collections::BTreeSet;
 use std::fmt::Write;
@@ -13,7 +14,10 @@ impl ScenarioRun<'_> {
     ///
     /// With lms and 2nodelms, the intermediate votes of our server and the C server can differ.
     fn compares_only_final_votes(&self, cluster: &[u8]) -> bool {
-        matches!(self.state.algorithm(cluster), Some(2 | 3))
+        matches!(
+            self.state.algorithm(cluster),
+            Some(algo::TWO_NODE_LMS | algo::LMS)
+        )
     }
 
     /// Compares the messages of both servers.

@@ -3,6 +3,7 @@ use super::server_pool::Programs;
 use super::statistics::Statistics;
 use crate::judge::{AcceptedState, ExpectedVotes, LmsExpectedVotes, Rules, Vote, must_skip};
 use crate::servers::{Event, ReceivedEvents, TestServer};
+use crate::trace::numbers::{msg, opt};
 use crate::trace::{Ending, Frame, Piece, ServerConfig, Slot, Step, Which};
 use std::collections::{BTreeMap, BTreeSet};
 use test_support::servers::Release;
@@ -139,8 +140,11 @@ impl<'a> ScenarioRun<'a> {
             }
         }
         segments.push(&bytes[start..]);
-        for frame in frames.iter().filter(|frame| frame.kind == 15) {
-            if let Some(seq) = frame.number(0) {
+        for frame in frames
+            .iter()
+            .filter(|frame| frame.kind == msg::VOTE_INFO_REPLY)
+        {
+            if let Some(seq) = frame.number(opt::SEQ) {
                 self.detect_late_confirmation(slot, seq);
             }
         }
@@ -162,7 +166,10 @@ impl<'a> ScenarioRun<'a> {
         let mut side = 0;
         self.exchange(slot, &[], |server| {
             if let Some(seq) = seqs[side] {
-                let reply = Frame::new(15, [(0, seq.to_be_bytes().to_vec())]);
+                let reply = Frame::new(
+                    msg::VOTE_INFO_REPLY,
+                    [(opt::SEQ, seq.to_be_bytes().to_vec())],
+                );
                 server.send(slot, &[&reply.encode()])?;
             }
             side += 1;
@@ -276,9 +283,9 @@ impl<'a> ScenarioRun<'a> {
 
     fn prefixed(&self, frame: &Frame) -> Frame {
         let mut frame = frame.clone();
-        if frame.kind == 0 {
+        if frame.kind == msg::PREINIT {
             for piece in &mut frame.body {
-                let Piece::Option(1, name) = piece else {
+                let Piece::Option(opt::CLUSTER_NAME, name) = piece else {
                     continue;
                 };
                 if (1..=64).contains(&name.len()) {
@@ -292,5 +299,11 @@ impl<'a> ScenarioRun<'a> {
 
 /// Whether these messages can affect only the node that sends them, whatever the algorithm.
 fn affects_only_sender(frames: &[Frame]) -> bool {
-    !frames.is_empty() && frames.iter().all(|frame| matches!(frame.kind, 0 | 6 | 8))
+    !frames.is_empty()
+        && frames.iter().all(|frame| {
+            matches!(
+                frame.kind,
+                msg::PREINIT | msg::SET_OPTION | msg::ECHO_REQUEST
+            )
+        })
 }

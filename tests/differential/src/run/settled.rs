@@ -4,6 +4,7 @@ use super::failure::Fault;
 use super::scenario_run::ScenarioRun;
 use crate::judge::{Member, Rules, Vote, leads_to_q1, split_brain};
 use crate::servers::TestServer;
+use crate::trace::numbers::{algo, msg, opt};
 use crate::trace::{Frame, Slot, Which};
 use std::collections::BTreeSet;
 use std::fmt::Write;
@@ -47,7 +48,7 @@ impl ScenarioRun<'_> {
     fn request_votes(&mut self) -> Result<bool, Fault> {
         let waits = |slot: &Slot, member: &Member| {
             let vote = self.votes[0].get(slot).copied().unwrap_or(Vote::Nothing);
-            member.algorithm == 3 && !member.membership.is_empty() && vote == Vote::Nothing
+            member.algorithm == algo::LMS && !member.membership.is_empty() && vote == Vote::Nothing
         };
         let mut waiting = Vec::new();
         for cluster in self.state.clusters() {
@@ -60,7 +61,7 @@ impl ScenarioRun<'_> {
         }
         let before = self.votes.clone();
         for slot in waiting {
-            let request = Frame::new(12, [(0, vec![0, 0, 255, 255])]);
+            let request = Frame::new(msg::ASK_FOR_VOTE, [(opt::SEQ, vec![0, 0, 255, 255])]);
             self.send(&slot, &[request], &[])?;
         }
         Ok(self.votes != before)
@@ -194,7 +195,7 @@ impl ScenarioRun<'_> {
             .state
             .members(&cluster)
             .iter()
-            .any(|(_, member)| member.algorithm == 0)
+            .any(|(_, member)| member.algorithm == algo::TEST)
         {
             return Ok(());
         }
@@ -242,7 +243,14 @@ impl ScenarioRun<'_> {
                 let mut entry = vec![0, 9, 0, 4];
                 entry.extend(node.to_be_bytes());
                 let seq = vec![0, 0, 0, 1];
-                let list = Frame::new(10, [(0, seq), (18, vec![0]), (17, entry)]);
+                let list = Frame::new(
+                    msg::NODE_LIST,
+                    [
+                        (opt::SEQ, seq),
+                        (opt::LIST_KIND, vec![0]),
+                        (opt::NODE_INFO, entry),
+                    ],
+                );
                 for server in self.servers.iter_mut() {
                     server
                         .send(&other, &[&list.encode()])

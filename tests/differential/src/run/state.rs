@@ -3,6 +3,7 @@
 use super::scenario_run::ScenarioRun;
 use crate::judge::{ClusterEvent, apply_votes};
 use crate::servers::{Event, ReceivedEvents};
+use crate::trace::numbers::{msg, opt};
 use crate::trace::{Frame, ServerConfig, Slot};
 
 impl ScenarioRun<'_> {
@@ -18,7 +19,7 @@ impl ScenarioRun<'_> {
             .into_iter()
             .flatten()
             .filter_map(Event::frame)
-            .filter(|frame| frame.kind != 14)
+            .filter(|frame| frame.kind != msg::VOTE_INFO)
             .collect();
         let kap = self.server_config == ServerConfig::KeepActive;
         for (frame, answer) in frames.iter().zip(&answers) {
@@ -43,9 +44,9 @@ impl ScenarioRun<'_> {
             for frame in events
                 .iter()
                 .filter_map(Event::frame)
-                .filter(|f| f.kind == 14)
+                .filter(|f| f.kind == msg::VOTE_INFO)
             {
-                let seq = frame.number(0).unwrap_or(0);
+                let seq = frame.number(opt::SEQ).unwrap_or(0);
                 self.decision_of_vote
                     .insert((connection.clone(), seq), decision);
             }

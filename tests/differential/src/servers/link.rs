@@ -1,5 +1,6 @@
 use super::daemon::TIMEOUT;
 use crate::trace::Frame;
+use crate::trace::numbers::{msg, opt};
 use rustix::net::sockopt;
 use std::collections::VecDeque;
 use std::fmt;
@@ -156,17 +157,17 @@ impl Connection {
         let len = u32::from_be_bytes([head[2], head[3], head[4], head[5]]) as usize;
         let body = rest.get(..len)?.to_vec();
         self.buffer.drain(..6 + len);
-        if kind == 14 {
+        if kind == msg::VOTE_INFO {
             self.unconfirmed
-                .extend(Frame::decode(kind, &body).number(0));
+                .extend(Frame::decode(kind, &body).number(opt::SEQ));
         }
         let mut own = [0, 0, 0, 4, 0, 0, 0, 0];
         own[4..].copy_from_slice(&token.to_be_bytes());
-        if kind == 9 && body == own {
+        if kind == msg::ECHO_REPLY && body == own {
             return Some(Event::EchoReply(0));
         }
         match body.strip_prefix(&own) {
-            Some([0, 6, 0, 2, high, low]) if kind == 5 => {
+            Some([0, 6, 0, 2, high, low]) if kind == msg::SERVER_ERROR => {
                 Some(Event::EchoReply(u16::from_be_bytes([*high, *low])))
             }
             _ => Some(Event::Message { kind, body }),

@@ -1,6 +1,7 @@
 //! Scenarios and their steps, with a text format.
 
 mod frame;
+pub(crate) mod numbers;
 mod scenario;
 mod step;
 mod value;
