@@ -55,11 +55,52 @@ fn command_in(fix: &Fix) -> Option<(&Step, &'static str)> {
     })
 }
 
-/// Returns the fix, or the preparation that its command needs. Adds the reason or the dangers to the text of the finding.
+/// Returns the fix, or the preparation that its command needs.
 fn review_command(site: &Site, fix: Fix, unreachable: &[Finding], finding: &mut Finding) -> Fix {
-    let Some((step, command)) = command_in(&fix) else {
+    let Some(preparation) = preparation_for(site, &fix, unreachable, finding) else {
         return fix;
     };
+    let is_join = matches!(command_in(&fix), Some((Step::Join(_), _)));
+    let must_enrol = matches!(preparation.steps().first(), Some(Step::Enrol { .. }));
+    if !is_join || !must_enrol || concerns_every_node(&preparation) {
+        return postpone(fix, preparation);
+    }
+    // Enrolling runs `join` with a token, which may need a preparation of its own.
+    let enrolment = preparation;
+    match preparation_for(site, &enrolment, unreachable, finding) {
+        Some(preparation) => postpone(enrolment, preparation),
+        None => enrolment,
+    }
+}
+
+/// Returns the steps to show for a fix whose command needs a preparation.
+///
+/// The preparation usually replaces the fix, because the next run of `doctor` proposes it again.
+/// That does not work after a preparation on every node, which leaves the cluster stopped: `doctor`
+/// would then advise starting it. In that case the fix directly follows the preparation.
+fn postpone(fix: Fix, preparation: Fix) -> Fix {
+    if !concerns_every_node(&preparation) {
+        return preparation;
+    }
+    let mut steps = preparation.steps().to_vec();
+    steps.pop();
+    steps.extend_from_slice(fix.steps());
+    fix.with_steps(steps)
+}
+
+fn concerns_every_node(preparation: &Fix) -> bool {
+    preparation.steps().last() == Some(&Step::AgainOnEveryNode)
+}
+
+/// Returns what must be done before the command in a fix can run, or `None` if it can run now.
+/// Adds the reason or the dangers to the text of the finding.
+fn preparation_for(
+    site: &Site,
+    fix: &Fix,
+    unreachable: &[Finding],
+    finding: &mut Finding,
+) -> Option<Fix> {
+    let (step, command) = command_in(fix)?;
     let is_join = matches!(step, Step::Join(_));
     let repair = unreachable.first().and_then(|cause| cause.remedy.clone());
     let refusal = match (dry_run(site, step), repair) {
@@ -74,7 +115,7 @@ fn review_command(site: &Site, fix: Fix, unreachable: &[Finding], finding: &mut 
                     &format!("The command {command} will ask for confirmation: \"{danger}\""),
                 );
             }
-            return fix;
+            return None;
         }
     };
     add(
@@ -84,17 +125,7 @@ fn review_command(site: &Site, fix: Fix, unreachable: &[Finding], finding: &mut 
             refusal.reason
         ),
     );
-    match refusal.fix.steps() {
-        // Elsewhere the doctor judges again after the preparation. Here it would start the stopped cluster.
-        [preparation @ .., Step::AgainOnEveryNode] => {
-            let steps = [preparation, fix.steps()].concat();
-            fix.with_steps(steps)
-        }
-        [Step::Enrol { .. }, ..] if is_join => {
-            review_command(site, refusal.fix, unreachable, finding)
-        }
-        _ => refusal.fix,
-    }
+    Some(refusal.fix)
 }
 
 /// Whether `join` may withhold a vote that the cluster has had, and needs. Only the administrator knows.
