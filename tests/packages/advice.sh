@@ -1,8 +1,8 @@
 #!/bin/bash
 # Trials of the verdicts about a reboot: with systemd, and with machines that really boot.
 set -u
-. "$(dirname "$0")/lib.sh"
-. "$here/follow.sh"
+. "$(dirname "$0")/lib/common.sh"
+. "$here/lib/follow_guide.sh"
 
 # follows MACHINE TOOL PROBLEM: runs the command that status names as the fix of a problem.
 follows() {
@@ -14,7 +14,7 @@ follows() {
 survives() { on "$1" "$tool status" | grep -x 'The cluster keeps its quorum after any single failure.'; }
 # Powers node1 off, expects Yes or No as the quorum of node2, and boots node1 again.
 loses_node1() {
-    "$here/sysboot.sh" down node1
+    "$here/lib/sysboot.sh" down node1
     tries=120 soon "without node1, node2 is quorate: $1" is_alone "$1"
     boots node1
     tries=120 soon "the nodes are one cluster again" are_together
@@ -67,7 +67,7 @@ verdict_gateway() {
     says 'default via 10.0.0.2 dev lan proto kernel'
     all_join '--host 192.0.2.1'
     refuses node2 "$tool wait --safe 5" 'node1'
-    "$here/sysboot.sh" down node1
+    "$here/lib/sysboot.sh" down node1
     # The network namespace outlives its machine.
     ip -n "$lan-node1" link set lan down
     tries=120 soon "without node1, node2 has no quorum" is_alone No
@@ -118,6 +118,7 @@ metrics_timer() {
     for name in first second; do
         check "the $name run ends beside a program that hangs" reports_up node1 'corosync_qdevice_up 1'
     done
+    # shellcheck disable=SC2016 # The machine expands these words.
     check "that program has started once" on node1 '[ "$(pgrep -cfx "sleep 99")" = 1 ]'
     check "the verdict is still there" on node1 "grep -x 'corosync_qdevice_survives_failure 1' $folder/*.prom"
 

@@ -2,9 +2,8 @@
 # Trials of the container's guide with the archive of an image, as a release has it.
 # shellcheck disable=SC2016,SC2034,SC2154 # The machines expand these words, and the sourced files share variables.
 set -u
-# shellcheck source=tests/packages/lib.sh
-. "$(dirname "$0")/lib.sh"
-. "$here/follow.sh"
+. "$(dirname "$0")/lib/common.sh"
+. "$here/lib/follow_guide.sh"
 
 # Machines whose servers have podman, and the archive of an image as in a release.
 container_machines() {

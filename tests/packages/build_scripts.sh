@@ -4,10 +4,9 @@
 # A stand-in for Rust copies the shipped programs. clone.sh and rpm.sh compile them.
 # shellcheck disable=SC2016,SC2034,SC2154 # The machines expand these words, and the sourced files share variables.
 set -u
-# shellcheck source=tests/packages/lib.sh
-. "$(dirname "$0")/lib.sh"
-. "$here/follow.sh"
-. "$here/signatures.sh"
+. "$(dirname "$0")/lib/common.sh"
+. "$here/lib/follow_guide.sh"
+. "$here/lib/signing.sh"
 
 # Debian 12 with both package managers.
 dnf_root() {
@@ -218,7 +217,7 @@ playbook_with_files() {
 playbook_failures() {
     say "The playbook when one host fails"
     dnf_root && up playbook "$roots/dnf-root" || return
-    give "$here/../../examples/ansible/qdevice.yml" "$here/playbook_faults.sh"
+    give "$here/../../examples/ansible/qdevice.yml" "$here/guest/playbook_faults.sh"
     check "a failure stops all hosts" sh_inside 'cd /root/give && ./playbook_faults.sh qdevice.yml'
     down
 }

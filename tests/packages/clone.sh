@@ -4,14 +4,10 @@
 # It builds the last commit. Root and mmdebstrap are needed, and for ARM qemu-user-static and Linux 6.7.
 # shellcheck disable=SC2016 # The machines expand these words.
 set -u
-# shellcheck source=tests/packages/lib.sh
-. "$(dirname "$0")/lib.sh"
-# shellcheck source=tests/packages/guide.sh
-. "$here/guide.sh"
-# shellcheck source=tests/packages/commands.sh
-. "$here/commands.sh"
-# shellcheck source=tests/packages/emulated.sh
-. "$here/emulated.sh"
+. "$(dirname "$0")/lib/common.sh"
+. "$here/lib/lan.sh"
+. "$here/lib/enrolment.sh"
+. "$here/parts/emulated_arbiter.sh"
 server_root=$roots/clone-root node_root=$roots/clone-root
 built=$roots/clone
 commands=0

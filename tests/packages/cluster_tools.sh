@@ -2,10 +2,9 @@
 # Trials of the guides for pcs, crmsh 4 and pvecm.
 # shellcheck disable=SC2016,SC2034,SC2154 # The machines expand these words, and the sourced files share variables.
 set -u
-# shellcheck source=tests/packages/lib.sh
-. "$(dirname "$0")/lib.sh"
-. "$here/follow.sh"
-. "$here/callers.sh"
+. "$(dirname "$0")/lib/common.sh"
+. "$here/lib/follow_guide.sh"
+. "$here/parts/callers.sh"
 
 guide_pcs() {
     say "pcs"
@@ -130,7 +129,7 @@ guide_proxmox() {
     say "Proxmox VE"
     SHARED_PVE=$(shared_pve) cluster_conf=proxmox_conf fresh_machines || return
     start_pmxcfs
-    machine=node1 give "$here/pvecm"
+    machine=node1 give "$here/guest/pvecm"
     on node1 'install -m 755 /root/give/pvecm /usr/local/bin/'
     leads_to_vote $tools 'Proxmox VE'
     is_removed 'pvecm qdevice remove'

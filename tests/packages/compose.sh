@@ -2,10 +2,9 @@
 # Trials of the container's guide with real Docker and podman, on the last commit.
 # shellcheck disable=SC2016,SC2034,SC2154 # The machines expand these words, and the sourced files share variables.
 set -u
-# shellcheck source=tests/packages/lib.sh
-. "$(dirname "$0")/lib.sh"
-. "$here/follow.sh"
-. "$here/engine.sh"
+. "$(dirname "$0")/lib/common.sh"
+. "$here/lib/follow_guide.sh"
+. "$here/lib/container_engine.sh"
 
 compose_docker() { docker_root && engine=docker server_root=$roots/docker-root compose_trial prebuilt; }
 compose_podman() { podman_root && engine=podman server_root=$roots/podman-root compose_trial prebuilt; }
@@ -52,7 +51,7 @@ starts_engine() {
     fi
 }
 imports() { # FOLDER NAME OPTION...
-    tar -C "$1" -c . | "$here/sysboot.sh" in "${arbiter_host:-server}" "$engine" import "${@:3}" - "$2"
+    tar -C "$1" -c . | "$here/lib/sysboot.sh" in "${arbiter_host:-server}" "$engine" import "${@:3}" - "$2"
 }
 removes_container() { on server "$engine rm -f qnetd" >/dev/null 2>&1; }
 
@@ -105,7 +104,7 @@ with_pvecm() {
         on $name 'dpkg -P corosync-qdevice; rm -f /root/give/*.deb' >/dev/null 2>&1
         machine=$name check "$name gets the C package" install_debs "$(theirs qdevice)"
     done
-    machine=node1 give "$here/pvecm"
+    machine=node1 give "$here/guest/pvecm"
     on node1 'install -m 755 /root/give/pvecm /usr/local/bin/; cat /root/.ssh/id_*.pub' | on server 'cat >/root/give/id_rsa.pub'
     # Between the commands of the guide, only that key may log in.
     on node1 'mv /usr/local/bin/pvecm /usr/local/bin/real-pvecm; cat >/usr/local/bin/pvecm; chmod 755 /usr/local/bin/pvecm' <<'SCRIPT'

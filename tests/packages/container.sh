@@ -2,10 +2,9 @@
 # The life of a container from its first start to its removal, with the commands of its guide and the files of the last commit.
 # shellcheck disable=SC2016,SC2034,SC2154 # The machines expand these words, and the sourced files share variables.
 set -u
-# shellcheck source=tests/packages/lib.sh
-. "$(dirname "$0")/lib.sh"
-. "$here/follow.sh"
-. "$here/engine.sh"
+. "$(dirname "$0")/lib/common.sh"
+. "$here/lib/follow_guide.sh"
+. "$here/lib/container_engine.sh"
 
 container_docker_12() {
     made_root "$roots/docker-12-root" bookworm docker.io,docker-compose,iptables,git &&
@@ -51,7 +50,7 @@ engine_machine() { # MACHINE NUMBER
 }
 # As after a real reboot, the machine has no bridges and no firewall rules of its last run.
 boots_again() { # MACHINE NUMBER
-    "$here/sysboot.sh" down "$1" && ip -n "$lan-server" link delete "$1" && ip netns delete "$lan-$1" && plugs_in "$@" && boots "$1"
+    "$here/lib/sysboot.sh" down "$1" && ip -n "$lan-server" link delete "$1" && ip netns delete "$lan-$1" && plugs_in "$@" && boots "$1"
 }
 daemon_on() { on "$1" "cd /proc/\$(pidof corosync-qnetd) && $2"; }
 regain_votes() { tries=120 soon "both nodes have the vote" container_votes; }

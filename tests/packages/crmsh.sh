@@ -1,8 +1,8 @@
 #!/bin/bash
 # Trials with clusters that crmsh 5 has created, on Debian 13.
 set -u
-. "$(dirname "$0")/lib.sh"
-. "$here/follow.sh"
+. "$(dirname "$0")/lib/common.sh"
+. "$here/lib/follow_guide.sh"
 
 crmsh_root() {
     # As on SUSE, only crmsh enables anything.
@@ -16,13 +16,13 @@ crmsh_cluster() {
     crmsh_root && cluster_conf=none lan_up || return
     deliver ours
     for name in $machines; do
-        check "$name: installs" on $name "rm $conf; DEBIAN_FRONTEND=noninteractive dpkg -i /root/give/*.deb"
+        check "$name: installs" on "$name" "rm $conf; DEBIAN_FRONTEND=noninteractive dpkg -i /root/give/*.deb"
     done
     machines=${machines#server } ssh_access
     for name in ${machines#server }; do
-        on node1 'tar -C /root -c .ssh' | on $name 'tar -C /root -x --skip-old-files'
+        on node1 'tar -C /root -c .ssh' | on "$name" 'tar -C /root -x --skip-old-files'
         # crmsh expects the shell and the home of hacluster as SUSE has them.
-        on $name 'ln -sf bash /usr/bin/sh; install -d -o hacluster -m 700 /var/lib/pacemaker/.ssh'
+        on "$name" 'ln -sf bash /usr/bin/sh; install -d -o hacluster -m 700 /var/lib/pacemaker/.ssh'
     done
     # Debian's crmsh does not find the files of csync2.
     step node1 "SKIP_CSYNC2_SYNC=yes $crm init -n trial -i lan -y"

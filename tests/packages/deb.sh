@@ -1,13 +1,15 @@
 #!/bin/bash
 # Tries Debian's packages under a real systemd.
+# shellcheck disable=SC2016 # The machines expand these words.
 set -u
-. "$(dirname "$0")/lib.sh"
-. "$here/follow.sh"
-. "$here/installed.sh"
-. "$here/machines.sh"
-. "$here/agent.sh"
-. "$here/fips.sh"
-. "$here/signatures.sh"
+. "$(dirname "$0")/lib/common.sh"
+. "$here/lib/follow_guide.sh"
+. "$here/parts/installed.sh"
+. "$here/parts/unusual_machines.sh"
+. "$here/parts/resource_agent.sh"
+. "$here/parts/fips.sh"
+. "$here/lib/signing.sh"
+. "$here/parts/signed_repositories.sh"
 
 # What is left of the files and folders of both packages.
 leftovers() {

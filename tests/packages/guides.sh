@@ -1,8 +1,19 @@
 #!/bin/bash
 # Trials of the guides for monitoring, later tasks and recovery.
+# shellcheck disable=SC2016 # The machines expand these words.
 set -u
-. "$(dirname "$0")/lib.sh"
-. "$here/follow.sh"
+. "$(dirname "$0")/lib/common.sh"
+. "$here/lib/follow_guide.sh"
+
+# The first steps over ssh, with the certificate program of each make.
+over_ssh() {
+    local make
+    for make in ours theirs; do
+        say "Quick start over ssh: $make"
+        quick_start $make
+        lan_down
+    done
+}
 
 # Three fresh machines, set up with the README and the guide. Then each problem that the doctors solve with systemd's help.
 three_machines() {
@@ -101,7 +112,7 @@ guide_prometheus() {
     first_steps
     for name in $machines; do on "$name" 'systemctl start prometheus-node-exporter'; done
     on server 'systemctl start prometheus'
-    machine=server give "$here"/alerts.yml "$here"/../../examples/monitoring/*.yml
+    machine=server give "$here"/guest/alerts.yml "$here"/../../examples/monitoring/*.yml
     follow examples/monitoring/README.md Prometheus
     check "promtool test rules" runs server 'promtool test rules alerts.yml'
     check "promtool accepts the server's metrics" on server 'corosync-qnetd-tool --prometheus | grep . | promtool check metrics'

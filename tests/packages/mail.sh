@@ -1,9 +1,9 @@
 #!/bin/bash
 # Trials that count the mails and the D-Bus signals of each machine, with real mail servers.
 set -u
-. "$(dirname "$0")/lib.sh"
-. "$here/follow.sh"
-. "$here/delivery.sh"
+. "$(dirname "$0")/lib/common.sh"
+. "$here/lib/follow_guide.sh"
+. "$here/parts/mail_delivery.sh"
 
 routine='quiet_routine quiet_outages quiet_boot'
 failures='lost_node lost_arbiter lost_quorum silence power_cut'
@@ -27,9 +27,9 @@ mail_trial() { # SUITE PACKAGE CASES
     installed_machines "$root" || return
     on server "echo 'COROSYNC_QNETD_OPTIONS=\"-s req\"' >$options; systemctl restart corosync-qnetd"
     for name in $machines; do
-        record_signals $name
+        record_signals "$name"
         # The warnings of the set-up without -s req are not routine.
-        on $name 'journalctl --rotate; journalctl --vacuum-time=1s' >/dev/null 2>&1
+        on "$name" 'journalctl --rotate; journalctl --vacuum-time=1s' >/dev/null 2>&1
     done
     all_join
     set_up_mail
@@ -41,7 +41,7 @@ mail_trial() { # SUITE PACKAGE CASES
 }
 
 record_signals() { # MACHINE
-    "$here/sysboot.sh" in "$1" sh -c 'cat >/etc/systemd/system/signals.service; systemctl -q enable --now signals' <<'UNIT'
+    "$here/lib/sysboot.sh" in "$1" sh -c 'cat >/etc/systemd/system/signals.service; systemctl -q enable --now signals' <<'UNIT'
 [Unit]
 After=dbus.service
 Before=corosync.service corosync-qnetd.service
@@ -67,7 +67,7 @@ declare -A earlier_news
 has_news() {
     local name all news=''
     for name in $machines; do
-        all=$("$1"_of $name)
+        all=$("$1"_of "$name")
         news+="|$(xargs <<<"${all#"${earlier_news[$1$name]:-}"}")"
     done
     echo "$1: ${news#|}"
@@ -85,7 +85,7 @@ forget_news() {
     local name kind
     for name in $machines; do
         for kind in mails signals restarts; do
-            earlier_news[$kind$name]=$(${kind}_of $name)
+            earlier_news[$kind$name]=$(${kind}_of "$name")
         done
     done
 }
@@ -102,7 +102,7 @@ forget_history() {
 warns_of_nothing() {
     local name
     for name in $machines; do
-        on $name "journalctl -q --merge -t corosync-qnetd -t corosync-qdevice >/run/all && test -s /run/all &&
+        on "$name" "journalctl -q --merge -t corosync-qnetd -t corosync-qdevice >/run/all && test -s /run/all &&
             ! journalctl -q --merge -t corosync-qnetd -t corosync-qdevice -p warning | grep '${1:-}'" || return
     done
 }
@@ -119,17 +119,18 @@ set_up_mail() {
         documented $name 'ln -sf /usr/share/corosync-qdevice/hooks/mail /etc/corosync/qdevice-hooks.d/' $guide
         documented $name "$tool test-hooks" $guide
     done
+    # shellcheck disable=SC2016 # The machine expands these words.
     check "the arbiter runs in its sandbox" on server 'grep "NoNewPrivs:.*1" /proc/$(systemctl show -P MainPID corosync-qnetd)/status'
     announces "the test" 'hook-test|hook-test|hook-test' '||'
 }
 
 quiet_routine() {
-    local name round
+    local name
     for name in $machines; do
-        check "$name: the package is updated" on $name 'dpkg -i /root/give/*.deb'
+        check "$name: the package is updated" on "$name" 'dpkg -i /root/give/*.deb'
     done
     announces "updates" '||'
-    for round in $(seq 15); do
+    for _ in $(seq 15); do
         on node2 "systemctl stop corosync && systemctl start corosync && $tool wait" >/dev/null || check "node2 restarts" false
         sleep 1
     done
@@ -148,7 +149,7 @@ drops() {
 quiet_outages() {
     local name
     for name in $machines; do
-        check "$name loses its network for 5 s" drops $name
+        check "$name loses its network for 5 s" drops "$name"
         announces "that outage" '||'
     done
 }
@@ -156,7 +157,7 @@ quiet_outages() {
 quiet_boot() {
     local name
     for name in $machines; do
-        "$here/sysboot.sh" down $name
+        "$here/lib/sysboot.sh" down "$name"
     done
     boots server
     boots node1
@@ -165,7 +166,7 @@ quiet_boot() {
     tries=120 soon "both nodes have the vote" votes 2
     announces "a boot of all machines" '||'
     for name in $machines; do
-        check "$name has had no unplanned restart so far" test -z "$(restarts_of $name)"
+        check "$name has had no unplanned restart so far" test -z "$(restarts_of "$name")"
     done
 }
 
@@ -194,7 +195,7 @@ lost_node() {
 patch_day() {
     local name begin
     for name in node1 node2 server; do
-        "$here/sysboot.sh" down $name
+        "$here/lib/sysboot.sh" down "$name"
         sleep 25
         boots $name
         tries=120 soon "$name is back" votes 2
@@ -214,7 +215,7 @@ patch_day() {
 }
 
 node_does_not_return() {
-    "$here/sysboot.sh" down node2
+    "$here/lib/sysboot.sh" down node2
     sleep 840
     check "nothing is mailed for 14 minutes" has_news mails '||'
     sleep 40
@@ -228,7 +229,7 @@ node_does_not_return() {
 lost_arbiter() {
     ip -n "$lan-server" route add blackhole 10.0.0.2/31
     kill -KILL "$(cat "$SB_DIR/server/init.pid")"
-    "$here/sysboot.sh" down server 2>/dev/null
+    "$here/lib/sysboot.sh" down server 2>/dev/null
     announces "the arbiter loses power" '|degraded|degraded'
     ip -n "$lan-server" route del blackhole 10.0.0.2/31
     boots server
@@ -247,7 +248,7 @@ lost_quorum() {
     loses_power node1 2
     loses_power node2 3
     announces "both nodes lose power" 'gone||'
-    "$here/sysboot.sh" down server
+    "$here/lib/sysboot.sh" down server
     boots server
     soon "the server still misses them after a reboot" on server 'corosync-qnetd-tool status | grep "has LOST"'
     boots node1
@@ -273,7 +274,7 @@ power_cut() {
     kill -KILL "$(cat "$SB_DIR/server/init.pid")"
     loses_power node1 2
     loses_power node2 3
-    "$here/sysboot.sh" down server 2>/dev/null
+    "$here/lib/sysboot.sh" down server 2>/dev/null
     boots server
     boots node1
     boots node2

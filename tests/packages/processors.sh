@@ -3,9 +3,10 @@
 #
 # podman picks each image from the archive. qemu runs the programs for ARM. This needs Linux 6.7, which can
 # register an emulator for one user namespace.
+# shellcheck disable=SC2016 # The inner shells expand these words.
 set -u
 files=$(readlink -f "$1")
-. "$(dirname "$0")/lib.sh"
+. "$(dirname "$0")/lib/common.sh"
 root=$work/emulated
 
 # emulated COMMAND...: runs a command in $root as user 5403, in the network of the machine.
@@ -91,13 +92,13 @@ for arm in $arms; do
     armhf) platform=linux/arm/v7 elf=ARM ;;
     esac
     say "Image for $platform"
-    check "podman finds it" unpacks_image $platform
-    check "its programs are for $elf" is_for $elf
+    check "podman finds it" unpacks_image "$platform"
+    check "its programs are for $elf" is_for "$elf"
     INITIALIZE=1 serves /usr/bin/start -s req
     for suite in bookworm trixie; do
         say "Package for $arm on $suite"
         check "Debian has its dependencies" unpacks_package "$arm" $suite
-        check "its programs are for $elf" is_for $elf
+        check "its programs are for $elf" is_for "$elf"
         check "it restores the backup of x86-64" restores
         serves corosync-qnetd -f -s req
     done

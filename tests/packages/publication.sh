@@ -2,10 +2,9 @@
 # Publishes two versions in turn on a web server on loopback, as the release workflow does, and uses them on a clean Debian 13.
 # shellcheck disable=SC2016,SC2034,SC2154 # The machines expand these words, and the sourced files share variables.
 set -u
-# shellcheck source=tests/packages/lib.sh
-. "$(dirname "$0")/lib.sh"
-. "$here/follow.sh"
-. "$here/signatures.sh"
+. "$(dirname "$0")/lib/common.sh"
+. "$here/lib/follow_guide.sh"
+. "$here/lib/signing.sh"
 clone=$work/clone publish=$work/clone/dist/publish
 
 set_version() { sed -i "s/^version = .*/version = \"$1\"/" "$clone/Cargo.toml"; }
@@ -50,13 +49,13 @@ deploys() {
 starts_web_server() {
     inside mkdir /srv/site /root/give
     # Without setsid, the shutdown would suspend nsenter together with the web server, and never finish.
-    "$here/sysboot.sh" online "$machine" setsid -f python3 -u -m http.server --bind 127.0.0.1 --directory /srv/site 0 >"$work/web.log" 2>&1
+    "$here/lib/sysboot.sh" online "$machine" setsid -f python3 -u -m http.server --bind 127.0.0.1 --directory /srv/site 0 >"$work/web.log" 2>&1
     soon "the web server starts" grep 'port [0-9]' "$work/web.log"
     url=http://127.0.0.1:$(sed -n 's/.* port \([0-9]*\) .*/\1/p' "$work/web.log")
 }
 
 # administrator COMMAND: runs it with access to the web server and to Debian's mirror.
-administrator() { "$here/sysboot.sh" online "$machine" env DEBIAN_FRONTEND=noninteractive sh -ec "yes | $1"; }
+administrator() { "$here/lib/sysboot.sh" online "$machine" env DEBIAN_FRONTEND=noninteractive sh -ec "yes | $1"; }
 from_manual() {
     check "the manual has: $1" grep -F -- "    $1" "$here/../../$install"
     check "it works" administrator "${1/VERSION/$first-1}"

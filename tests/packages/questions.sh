@@ -2,9 +2,8 @@
 # Trials of the drill, and of the answers in docs/guide/questions.md.
 # shellcheck disable=SC2016,SC2034,SC2154 # The machines expand these words, and the sourced files share variables.
 set -u
-# shellcheck source=tests/packages/lib.sh
-. "$(dirname "$0")/lib.sh"
-. "$here/follow.sh"
+. "$(dirname "$0")/lib/common.sh"
+. "$here/lib/follow_guide.sh"
 
 status_says() { tries=120 soon "$1: status says: $2" on "$1" "$tool status | grep -F '$2'"; }
 
@@ -57,7 +56,7 @@ guide_daily_questions() {
     say "node2 is off for the night, and node1 reboots"
     all_are_back
     since=$(date +%s)
-    "$here/sysboot.sh" down node2
+    "$here/lib/sysboot.sh" down node2
     soon "node1 keeps its quorum" has_served_since "$since"
     reboots node1
     tries=120 soon "also after its reboot" is_quorate_alone
@@ -66,13 +65,13 @@ guide_daily_questions() {
 
     say "A UPS shuts the hosts down"
     since=$(date +%s)
-    "$here/sysboot.sh" down node2
+    "$here/lib/sysboot.sh" down node2
     sleep 20
     check "the last node keeps its quorum" has_served_since "$since"
-    for name in node1 server; do "$here/sysboot.sh" down $name; done
+    for name in node1 server; do "$here/lib/sysboot.sh" down $name; done
     for name in node1 server; do boots $name; done
     tries=120 soon "one node and the arbiter give a quorum" is_quorate_alone
-    for name in node1 server; do "$here/sysboot.sh" down $name; done
+    for name in node1 server; do "$here/lib/sysboot.sh" down $name; done
     for name in node2 node1; do boots $name; done
     tries=120 soon "so do both nodes" are_together
     lan_down

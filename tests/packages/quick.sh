@@ -4,11 +4,12 @@
 # "cargo xtask test --all" runs it. Root, mmdebstrap and debhelper are needed. WORK keeps the machine's files between runs.
 set -u
 programs=$(readlink -f "$1")
-. "$(dirname "$0")/lib.sh"
-. "$here/installed.sh"
-. "$here/machines.sh"
-. "$here/follow.sh"
-. "$here/callers.sh"
+. "$(dirname "$0")/lib/common.sh"
+. "$here/parts/installed.sh"
+. "$here/parts/unusual_machines.sh"
+. "$here/lib/follow_guide.sh"
+. "$here/parts/join_and_remove.sh"
+. "$here/parts/callers.sh"
 packages=$roots/quick
 
 # Only debian/rules and dist/install run, so the packages have the files, dependencies and scripts of a release.
@@ -42,12 +43,13 @@ aborted_trial() {
 isolated_machine() {
     say "A machine and its host"
     # The host's /dev/null is a copy here, in case the check fails.
+    # shellcheck disable=SC2016 # The inner shell expands these words.
     check "the machine cannot change the owner of the host's /dev/null" unshare -m bash -ec '
         mount -t tmpfs none /dev/shm; cp -a /dev/null /dev/shm; mount --bind /dev/shm/null /dev/null
         before=$(stat -c %u /dev/null)
         "$0" down isolated --wipe; "$0" up isolated "$1"
         "$0" in isolated chown 5403 /dev/null /dev/stdin /proc/1/fd/0 </dev/null || :
-        test "$(stat -c %u /dev/null)" = "$before"' "$here/sysboot.sh" "$small_root"
+        test "$(stat -c %u /dev/null)" = "$before"' "$here/lib/sysboot.sh" "$small_root"
     machine=isolated
     check "of the kernel's settings, it can change only those of its network" sh_inside \
         'true >>/proc/sys/net/ipv4/ip_forward && ! true >>/proc/sys/kernel/core_pattern'

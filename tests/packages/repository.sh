@@ -4,9 +4,9 @@
 # A running cluster with the C packages changes to ours and back, as docs/guide/upgrade.md says. Then processors.sh runs.
 set -u
 files=$(readlink -f "$1")
-. "$(dirname "$0")/lib.sh"
-. "$here/follow.sh"
-. "$here/signatures.sh"
+. "$(dirname "$0")/lib/common.sh"
+. "$here/lib/follow_guide.sh"
+. "$here/lib/signing.sh"
 upgrade=docs/guide/upgrade.md
 
 # Prints how many seconds a node had no quorum since $since, from the log of its corosync.
@@ -60,6 +60,7 @@ from_repository() {
         documented $name 'apt install corosync-qdevice' $install
         soon "$name is connected" is_connected_to_server $name
         soon "both nodes have the vote" votes 2
+        # shellcheck disable=SC2016 # The machine expands these words.
         check "it runs our program" on $name '/proc/$(pidof corosync-qdevice)/exe --help'
     done
     documented server 'apt install corosync-qnetd' $install

@@ -4,8 +4,9 @@
 # Root, rpm, rpmlint and mmdebstrap are needed. The root is a Debian one, because no other can be had from
 # Debian's mirror: dependencies are not resolved (--nodeps), and what systemd's package does on Fedora is
 # done by a stand-in.
+# shellcheck disable=SC2016 # The machines expand these words.
 set -u
-. "$(dirname "$0")/lib.sh"
+. "$(dirname "$0")/lib/common.sh"
 top=$roots/rpm files=$work/files
 
 build() { # TARBALL

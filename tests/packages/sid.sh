@@ -2,8 +2,7 @@
 # Builds the last commit in today's Debian sid from Debian's crates alone, and tests the installed packages.
 # shellcheck disable=SC2016,SC2154 # The root expands these words, and the sourced file sets the variables.
 set -u
-# shellcheck source=tests/packages/lib.sh
-. "$(dirname "$0")/lib.sh"
+. "$(dirname "$0")/lib/common.sh"
 root=$work/root profile=pkg.corosync-qdevice.system-crates
 
 # online COMMAND: runs a command in the root. No process is left behind.

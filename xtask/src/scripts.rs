@@ -5,28 +5,6 @@ use crate::run::{Outcome, fail_if_any};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// Test scripts that are older than the check with shellcheck, and do not pass it. Never add one.
-pub(crate) const OLD_TEST_SCRIPTS: &[&str] = &[
-    "tests/packages/advice.sh",
-    "tests/packages/agent.sh",
-    "tests/packages/commands.sh",
-    "tests/packages/crmsh.sh",
-    "tests/packages/deb.sh",
-    "tests/packages/fips.sh",
-    "tests/packages/guide.sh",
-    "tests/packages/guides.sh",
-    "tests/packages/installed.sh",
-    "tests/packages/lib.sh",
-    "tests/packages/machines.sh",
-    "tests/packages/mail.sh",
-    "tests/packages/processors.sh",
-    "tests/packages/quick.sh",
-    "tests/packages/repository.sh",
-    "tests/packages/rpm.sh",
-    "tests/packages/signatures.sh",
-    "tests/packages/sysboot.sh",
-];
-
 struct Script {
     /// Path relative to the workspace.
     path: PathBuf,
@@ -44,19 +22,10 @@ pub(crate) fn check_syntax(root: &Path) -> Outcome {
     fail_if_any(&wrong)
 }
 
-/// Fails for each finding of shellcheck outside [`OLD_TEST_SCRIPTS`].
+/// Fails for each finding of shellcheck.
 pub(crate) fn lint(root: &Path) -> Outcome {
     let mut wrong = Vec::new();
-    let mut scripts = scripts(root)?;
-    for old in OLD_TEST_SCRIPTS {
-        match scripts.iter().position(|it| it.path == Path::new(old)) {
-            Some(index) => drop(scripts.remove(index)),
-            None => wrong.push(format!(
-                "{old} does not exist. Fix: remove it from the list in xtask/src/scripts.rs"
-            )),
-        }
-    }
-    for script in scripts {
+    for script in scripts(root)? {
         let mut shellcheck = Command::new("shellcheck");
         shellcheck.args(["--norc", "--format=gcc", "--shell", script.shell]);
         shellcheck.args(["--external-sources", "--source-path=SCRIPTDIR"]);
@@ -143,7 +112,7 @@ mod tests {
             ("steps false", false),
         ] {
             let script = format!(
-                "WORK='{work}'; . ../tests/packages/lib.sh; steps() (set -e; $1; true); trial() {{ {trial}; }}; run_trials trial"
+                "WORK='{work}'; . ../tests/packages/lib/common.sh; steps() (set -e; $1; true); trial() {{ {trial}; }}; run_trials trial"
             );
             assert_eq!(
                 crate::machine::succeeds("bash", &["-c", &script]),

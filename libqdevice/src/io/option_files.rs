@@ -132,7 +132,7 @@ pub fn words(value: &[u8]) -> Vec<OsString> {
 mod tests {
     use super::*;
 
-    /// `tests/packages/installed.sh` compares a file with all of these forms with systemd.
+    /// `tests/packages/parts/installed.sh` compares a file with all of these forms with systemd.
     #[test]
     fn reads_files_as_systemd_does() {
         for (file, expected) in [

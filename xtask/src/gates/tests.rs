@@ -2,7 +2,7 @@
 
 use super::{OF_BUILDS, OF_SOURCES};
 use crate::run::Outcome;
-use crate::{circles, files, scripts, version};
+use crate::{circles, files, version};
 use std::fs;
 use std::path::Path;
 use tempfile::TempDir;
@@ -131,7 +131,7 @@ fn syntax_error_fails_in_each_kind_of_script() {
     let trial = Trial::of("syntax of scripts");
     for (file, good, fault) in [
         ("tests/packages/deb.sh", "#!/bin/bash\na=(1)\n", "if true"),
-        ("tests/packages/lib.sh", "a=(1)\n", "if true"),
+        ("tests/packages/lib/common.sh", "a=(1)\n", "if true"),
         (".ci/run", "#!/usr/bin/env bash\n", "fi"),
         ("new/folder/hook", "#!/bin/sh\n", "fi"),
         ("new/sourced.sh", "", "fi"),
@@ -141,21 +141,14 @@ fn syntax_error_fails_in_each_kind_of_script() {
 }
 
 #[test]
-fn shellcheck_spares_only_the_old_scripts() {
+fn shellcheck_finds_unquoted_variable() {
     if skip::without(&["shellcheck"]) {
         return;
     }
     let trial = Trial::of("lints of scripts");
     let (good, bad) = ("#!/bin/sh\nrm \"$1\"\n", "#!/bin/sh\nrm $1\n");
-    for old in scripts::OLD_TEST_SCRIPTS {
-        trial.write(old, bad);
-    }
     trial.finds("dist/new", good, bad, "SC2086");
     trial.finds("tests/packages/new.sh", good, bad, "SC2086");
-    let old = scripts::OLD_TEST_SCRIPTS[0];
-    fs::remove_file(trial.root.path().join(old)).unwrap();
-    let error = (trial.check)(trial.root.path()).unwrap_err();
-    assert!(error.contains("remove it from the list"), "{error}");
 }
 
 #[test]

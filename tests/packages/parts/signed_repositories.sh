@@ -1,49 +1,11 @@
-# Trials of the signed repositories, with keys that last for one run.
-
-site=$work/site
-install=docs/reference/repository.md
-
-# signs FOLDER: signs it with a new key, which is made as the guide says and then deleted.
-signs() { with_new_key "$here/../../dist/sign" corosync-qdevice "$1"; }
-with_new_key() ( # COMMAND...
-    GNUPGHOME=$(mktemp -d) && export GNUPGHOME || exit
-    trap 'gpgconf --kill all; rm -rf "$GNUPGHOME"' EXIT
-    command=$(grep -o 'gpg --quick-generate-key [^#]*' "$here/../../$install") &&
-        eval "${command/gpg/gpg --batch --passphrase ''}" && "$@"
-)
-
-# Makes $site as "cargo xtask repository" does, and with the same key $site-next, whose packages have a higher version.
-make_sites() {
-    local part
-    collects "$site" && collects "$site-next" --define 'dist .next' && rm "$site-next"/apt/* || return
-    for part in qnetd qdevice; do
-        rm -rf "$work/x" && dpkg-deb -R "$(ours $part)" "$work/x" && sed -i 's/^Version: .*/&+next/' "$work/x/DEBIAN/control" &&
-            dpkg-deb -Znone -b "$work/x" "$site-next/apt" || return
-    done
-    with_new_key sh -ec 'for folder; do "$0" corosync-qdevice "$folder"; done' "$here/../../dist/sign" "$site" "$site-next"
-}
-
-# publishes MACHINE FOLDER: puts a folder on the web server of a machine, which ends with that machine.
-publishes() {
-    # apt asks only for files that are newer than its own.
-    sleep 1
-    tar -C "$2" -c . | on "$1" 'rm -rf /srv/site && mkdir /srv/site && tar -C /srv/site -x --touch
-        systemctl is-active --quiet site || systemd-run --quiet --unit site python3 -m http.server --directory /srv/site 80'
-    soon "$1 publishes ${2##*/}" on "$1" 'wget -q -O /dev/null http://127.0.0.1/key.asc'
-}
-
-# adds_repository MACHINE: adds the repository at $url.
-adds_repository() {
-    documented "$1" 'wget -O /etc/apt/keyrings/corosync-qdevice.asc URL/key.asc' $install
-    documented "$1" 'gpg --show-keys /etc/apt/keyrings/corosync-qdevice.asc' $install
-    documented "$1" "echo 'deb [signed-by=/etc/apt/keyrings/corosync-qdevice.asc] URL/apt ./' >/etc/apt/sources.list.d/corosync-qdevice.list" $install
-    documented "$1" 'apt update' $install
-}
+# Trial of deb.sh: apt and dnf install from the signed repositories, and refuse what was changed.
+# shellcheck disable=SC2154 # The libraries set these variables.
 
 # Prints the folder of a root that has both package managers, and all that our packages depend on.
 installing_root() { made_root "$roots/$1" "$1" corosync,libnss3-tools,wget,gpg,dnf,rpm >&2 && echo "$roots/$1"; } # SUITE
 
 signed_repositories() {
+    # shellcheck disable=SC2034 # step counts the commands in it.
     local commands=0 url=http://127.0.0.1 suite root manager
     check "the repositories are made and signed" make_sites
     rm -rf "$site-foreign" && cp -r "$site-next" "$site-foreign"
@@ -75,8 +37,8 @@ installs_with_apt() {
     local version="dpkg-query -W -f '\${Version}\n' corosync-qnetd" update='apt-get install -y -q corosync-qnetd'
     sh_inside ': >/etc/apt/sources.list; mkdir /root/give'
     adds_repository signed
-    documented signed 'apt install corosync-qnetd' $install
-    documented signed 'apt install corosync-qdevice' $install
+    documented signed 'apt install corosync-qnetd' "$install"
+    documented signed 'apt install corosync-qdevice' "$install"
     check "the server runs, and will after a boot" sh_inside 'systemctl is-active corosync-qnetd && systemctl is-enabled corosync-qnetd'
     check "the node gets a certificate" enrol
     check "corosync and the device start" inside systemctl restart corosync corosync-qdevice
@@ -86,14 +48,14 @@ installs_with_apt() {
     is_refused 'apt-get update --error-on=any' 'NO_PUBKEY|Missing key'
     publishes signed "$site-next"
     changes_package deb
-    documented signed 'apt update' $install
+    documented signed 'apt update' "$install"
     is_refused "$update" 'Hash Sum mismatch'
     sh_inside 'cd /srv/site/apt && apt-ftparchive packages . >Packages && rm Packages.xz /var/lib/apt/lists/127*'
     is_refused 'apt-get update --error-on=any' 'Hash Sum mismatch|unexpected size'
     check "the first version is still installed" sh_inside "$version | grep -v next"
 
     publishes signed "$site-next"
-    documented signed 'apt update' $install
+    documented signed 'apt update' "$install"
     step signed "$update corosync-qdevice"
     check "the update is installed" sh_inside "$version | grep next"
     soon "the node has the vote" is_connected

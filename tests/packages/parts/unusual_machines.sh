@@ -1,20 +1,22 @@
-# Trials on machines that differ from a plain installation. Each runs with the C packages too, which shows that the machine is
-# one on which they work.
+# Trials of quick.sh and deb.sh on machines that differ from a plain installation. Each runs with
+# the C packages too, which shows that the machine is one on which they work.
+# shellcheck disable=SC2016 # The machines expand these words.
+# shellcheck disable=SC2154 # The libraries set these variables.
 
 unusual_machines() {
     local maker
     c_packages || return
     for maker in theirs ours; do
-        say "Unusual machines, with $([ $maker = ours ] && echo our || echo the C) packages"
+        say "Unusual machines, with $([ "$maker" = ours ] && echo our || echo the C) packages"
         up unusual "$small_root" || return
         check "installs" install_debs "$($maker qnetd)" "$($maker qdevice)"
         check "the node gets a certificate" enrol
         corosync_ends
         without_systemd
-        [ $maker = theirs ] || without_procps
+        [ "$maker" = theirs ] || without_procps
         without_new_proc
         name_in_other_case
-        [ $maker = ours ] || on_armv6
+        [ "$maker" = ours ] || on_armv6
         down
     done
 }
@@ -66,9 +68,9 @@ UNIT
         sh_inside 'journalctl -t corosync | grep "Received config version (2) is different"'
     sleep 8
     echo "        corosync has been started $(corosync_starts) times"
-    [ $maker = theirs ] || check "nothing starts that corosync again" test "$(corosync_starts)" = 1
+    [ "$maker" = theirs ] || check "nothing starts that corosync again" test "$(corosync_starts)" = 1
     sh_inside 'systemctl stop two; cp /etc/corosync/alone.conf /etc/corosync/corosync.conf'
-    if [ $maker = ours ]; then
+    if [ "$maker" = ours ]; then
         check "the administrator starts corosync" inside systemctl start corosync
         soon "and the device returns" is_quorate
     fi
@@ -81,7 +83,7 @@ UNIT
     check "an administrator stops the device and restarts corosync" sh_inside 'systemctl stop corosync-qdevice && systemctl restart corosync'
     sleep 1
     check "the device stays stopped" fails device_runs
-    [ $maker = theirs ] || slow_resume
+    [ "$maker" = theirs ] || slow_resume
     sh_inside "rm -r $settings; systemctl daemon-reload"
 }
 
@@ -111,14 +113,14 @@ without_systemd() {
     check "as coroqnetd" inside pgrep -u coroqnetd -x corosync-qnetd
     check "and the device" in_container 'service corosync-qdevice start'
     soon "which has the vote" is_quorate
-    if [ $maker = theirs ]; then
+    if [ "$maker" = theirs ]; then
         # Its script does not find a daemon of another user in a container.
         sh_inside 'corosync-qdevice-tool -H; corosync-qnetd-tool -H'
     else
         init_script_actions
     fi
     soon "both have stopped" fails inside pgrep '^corosync-q'
-    inside rm $options
+    inside rm "$options"
     check "with systemd, service starts the units" sh_inside 'for name in corosync-qnetd corosync-qdevice; do
         service $name start && systemctl is-active $name || exit 1; done'
 }
@@ -172,7 +174,7 @@ LIBRARY
     check "the machine forbids a new mount of proc" sh_inside 'systemd-run --wait -p ProtectKernelTunables=yes true; test $? = 226'
     check "both daemons start there" inside systemctl restart corosync-qnetd corosync-qdevice
     soon "and the node has the vote" is_quorate
-    [ $maker = theirs ] || check "their units mount nothing at all" sh_inside 'for name in corosync-qnetd corosync-qdevice; do
+    [ "$maker" = theirs ] || check "their units mount nothing at all" sh_inside 'for name in corosync-qnetd corosync-qdevice; do
         test "$(readlink /proc/$(systemctl show -P MainPID $name)/ns/mnt)" = "$(readlink /proc/1/ns/mnt)" || exit 1; done'
 }
 
@@ -181,5 +183,5 @@ name_in_other_case() {
     sh_inside 'systemctl stop corosync; sed -i "s/cluster_name: trial/cluster_name: Trial/" /etc/corosync/corosync.conf
         systemctl start corosync-qdevice'
     soon "a certificate admits to the cluster with its name in another case" sh_inside 'corosync-qnetd-tool -l -v -c Trial | grep "Vote:.*(ACK)"'
-    [ $maker = theirs ] || check "and the node finds no fault with it" inside corosync-qdevice-net-certutil --check
+    [ "$maker" = theirs ] || check "and the node finds no fault with it" inside corosync-qdevice-net-certutil --check
 }

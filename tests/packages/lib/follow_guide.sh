@@ -1,8 +1,10 @@
-# shellcheck shell=bash disable=SC2016,SC2034,SC2154 # The machines expand these words, and the trials share variables.
-# Follows a guide on several machines: each command below a heading runs as it is written, where the comment behind it says.
+# Library that follows a guide on several machines: each command below a heading runs as it is
+# written, where the comment behind it says.
+# shellcheck disable=SC2016,SC2034,SC2154 # The machines expand these words, and the trials share variables.
 
-. "$here/guide.sh"
-. "$here/commands.sh"
+# shellcheck source-path=tests/packages
+. "$here/lib/lan.sh"
+. "$here/lib/enrolment.sh"
 tools=docs/guide/cluster-tools.md
 tasks=docs/guide/tasks.md
 commands=0

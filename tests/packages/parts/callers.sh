@@ -1,5 +1,5 @@
-# shellcheck shell=bash
-# Trials in which pcs, crmsh and pvecm must print the same with our packages as with the C packages.
+# Trials of quick.sh and cluster_tools.sh: pcs, crmsh and pvecm must print the same with our
+# packages as with the C packages.
 # shellcheck disable=SC2034,SC2154 # The other files of the trials set and read these variables.
 
 # Boots machines that can log in to each other, and installs the packages of one make. No server has a CA yet.
@@ -60,7 +60,7 @@ callers_pvecm() {
 # The second set-up finds the files of the first on the server.
 pvecm_steps() {
     local name
-    machine=node1 give "$here/pvecm"
+    machine=node1 give "$here/guest/pvecm"
     for _ in 1 2; do
         records node1 '/root/give/pvecm certificates server'
         records_validity node1 node2
@@ -74,7 +74,7 @@ callers_pvecm_other_server() {
     local database=/etc/corosync/qdevice/net/nssdb
     say "pvecm, on nodes that have the certificates of another server"
     callers_root && SHARED_PVE=$(shared_pve) caller_machines ours || return
-    machine=node1 give "$here/pvecm"
+    machine=node1 give "$here/guest/pvecm"
     records node1 '/root/give/pvecm certificates server'
     records_validity node1 node2
     for name in node1 node2; do
@@ -108,7 +108,7 @@ crmsh_steps() {
     local name
     on node1 'tar -C /root -c .ssh' | on node3 'tar -C /root -x'
     for name in node1 node3; do
-        machine=$name give "$here"/crmsh/*.py
+        machine=$name give "$here"/guest/crmsh/*.py
         corosync_conf | sed -e 's/trial/hacluster/' -e 's/host: .*/host: server/' | on $name "cat >$conf"
     done
     records node1 'python3 /root/give/crmsh_init.py'

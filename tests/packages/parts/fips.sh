@@ -1,9 +1,10 @@
-# Trial in OpenSSL's FIPS mode, with the FIPS module of Debian 13.
+# Trial of deb.sh: OpenSSL's FIPS mode, with the FIPS module of Debian 13.
+# shellcheck disable=SC2154 # The libraries set these variables.
 
 fips_mode() {
     local root=$roots/fips-root db=/etc/corosync/qdevice/net/nssdb server=/etc/corosync/qnetd/nssdb file
     say "OpenSSL in FIPS mode"
-    [ -e "$root/usr/bin/pk12util" ] || "$here/mkroot.sh" "$root" trixie libnss3-tools,openssl,openssl-provider-fips || return
+    [ -e "$root/usr/bin/pk12util" ] || "$here/lib/mkroot.sh" "$root" trixie libnss3-tools,openssl,openssl-provider-fips || return
     rm -rf "$root/etc/corosync" "$root/root/nss" "$root/etc/ssl/openssl.cnf"
     for file in "$(ours qnetd)" "$(ours qdevice)"; do dpkg-deb --fsys-tarfile "$file" | tar -x -C "$root" ./usr ./etc; done
     in_fips_root 'openssl fipsinstall -quiet -module /usr/lib/*/ossl-modules/fips.so -out /etc/ssl/fipsmodule.cnf'
@@ -38,6 +39,7 @@ CONF
     enrols_with --bundle 'corosync-qnetd-certutil --bundle -n trial | sh'
 }
 in_fips_root() { # COMMANDS
+    # shellcheck disable=SC2016 # The inner shell expands these words.
     unshare -n -m -p -f --mount-proc="$root/proc" sh -c 'ip link set lo up &&
         exec chroot "$0" env -i PATH=/usr/sbin:/usr/bin sh -ec "$1"' "$root" "$1"
 }

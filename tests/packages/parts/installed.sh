@@ -1,6 +1,7 @@
-# Trials on an installed machine: daemons started by their units as their users, and what administrators and their
-# programs do with them.
-
+# Trials of quick.sh and deb.sh on an installed machine: daemons started by their units as their
+# users, and what administrators and their programs do with them.
+# shellcheck disable=SC2016 # The machines expand these words.
+# shellcheck disable=SC2154 # The libraries set these variables.
 
 # A server and a node of ours on one machine.
 as_installed() {
@@ -121,7 +122,7 @@ example_options() {
     for example in 'qnetd -s req' 'qdevice -d'; do
         part=${example%% *} example=${example#* } file=/etc/default/corosync-$part
         sh_inside "sed -i 's/^#COROSYNC/COROSYNC/' $file; systemctl reset-failed; systemctl restart corosync-$part"
-        check "the example for $part works once it is uncommented" runs_with $part "$example"
+        check "the example for $part works once it is uncommented" runs_with "$part" "$example"
         # As in the file of rc.7.
         sh_inside "echo 'COROSYNC_${part^^}_OPTIONS=\"\"' >>$file"
         check "the doctor names a line that overrides it" sh_inside "corosync-$part-tool doctor | grep 'Line 6 of $file overrides line 5 .*: $example'"
@@ -178,7 +179,7 @@ server_options() {
     check "the local socket can be in /tmp" restarts_with -S local_socket_file=/tmp/qnetd.sock
     check "the tool is answered there" inside corosync-qnetd-tool -s -p /tmp/qnetd.sock
     check "certificates can be in a home directory" restarts_with -S nss_db_dir=/home/nssdb
-    inside rm $options
+    inside rm "$options"
     check "a port below 1024 needs only the capability" \
         drop_in 'Environment=COROSYNC_QNETD_OPTIONS="-p 443"\nAmbientCapabilities=CAP_NET_BIND_SERVICE'
     check "the server listens there" sh_inside 'corosync-qnetd-tool -s -v | grep ":443$"'

@@ -1,10 +1,13 @@
-# What all trials share. It is sourced with `set -u`.
+# Library for all trials: checks, roots, packages and a single machine. It is sourced with `set -u`.
 #
+# $here is tests/packages.
 # $roots keeps the file systems of the machines between runs. $work belongs to one script, so that several can run at once.
+# shellcheck disable=SC2016 # The machines expand these words.
 
 unset CDPATH
-here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
+here=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 export WORK=${WORK:-${here%/tests/packages}/target/packages}
+# shellcheck source=dist/build-root.sh
 . "$here/../../dist/build-root.sh"
 roots=$(realpath -m "$WORK")
 # The trials put this path into mount options, rpm macros and generated scripts.
@@ -16,6 +19,7 @@ work=$roots/work/$(basename "$0" .sh)${TRIALS:+-${TRIALS%% *}}
 mkdir -p "$work"
 packages=${SHIPPED:-${here%/tests/packages}/target/shipped}
 export SB_DIR=$work/boot SB_OWNER=$$
+# shellcheck disable=SC2034 # The trials read it.
 options=/etc/default/corosync-qnetd
 passed=0 failed=0
 
@@ -25,6 +29,7 @@ check() {
     shift
     # In the condition of an "if", bash would ignore a "set -e" of the command.
     out=$("$@" 2>&1 </dev/null)
+    # shellcheck disable=SC2181 # The command must stay outside the condition.
     if [ $? = 0 ]; then
         passed=$((passed + 1))
         echo "ok      $what"
@@ -41,9 +46,11 @@ keep_logs() {
     local logs=${TEST_LOGS:-${here%/tests/packages}/target/test-logs} name
     mkdir -p "$logs" && logs=$(mktemp -d "$logs/${work##*/}.$(date +%H%M%S).XXX") || return 0
     printf '%s\n' "$@" >"$logs/check"
-    for name in $(ls "$SB_DIR" 2>/dev/null); do
+    for name in "$SB_DIR"/*; do
+        [ -e "$name" ] || continue
+        name=${name##*/}
         cp "$SB_DIR/$name/log/console" "$logs/$name.console" 2>/dev/null
-        timeout 10 "$here/sysboot.sh" in "$name" sh -c 'journalctl --merge -o short-precise; ps axf' >"$logs/$name.journal" 2>&1 </dev/null
+        timeout 10 "$here/lib/sysboot.sh" in "$name" sh -c 'journalctl --merge -o short-precise; ps axf' >"$logs/$name.journal" 2>&1 </dev/null
     done
     echo "        The logs are in $logs."
 }
@@ -62,7 +69,7 @@ lacks() {
 }
 # doctor_lacks MACHINE TOOL CONDITION: the doctor prints a report, and none of its findings meets this condition of jq.
 doctor_lacks() {
-    "$here/sysboot.sh" in "$1" "$2" doctor --json | jq -en \
+    "$here/lib/sysboot.sh" in "$1" "$2" doctor --json | jq -en \
         "input.findings | length > 0 and (map(select(.severity != \"ok\") | select($3) | debug) == [])"
 }
 
@@ -70,6 +77,7 @@ doctor_lacks() {
 run_trial() {
     local trial_root=${trial_root:-}
     "$@"
+    # shellcheck disable=SC2181 # Before "||", bash would ignore a "set -e" of the trial.
     [ $? = 0 ] || check "the trial $1 runs to its end" false
 }
 
@@ -92,9 +100,9 @@ locks() { exec 9>"$1.lock" && flock 9; }
 
 # soon WHAT COMMAND...: like check, once the command succeeds; half a minute at most, or $tries half seconds.
 soon() {
-    local what=$1 n
+    local what=$1
     shift
-    for n in $(seq ${tries:-60}); do
+    for _ in $(seq "${tries:-60}"); do
         "$@" >/dev/null 2>&1 </dev/null && break
         sleep 0.5
     done
@@ -107,16 +115,16 @@ up() { # NAME ROOT
     # An interrupted run may have left it.
     down
     trap 'keep_logs_if_aborted; down' EXIT
-    "$here/sysboot.sh" up "$1" "$2"
+    "$here/lib/sysboot.sh" up "$1" "$2"
 }
-inside() { "$here/sysboot.sh" in "$machine" "$@"; }
+inside() { "$here/lib/sysboot.sh" in "$machine" "$@"; }
 sh_inside() { inside sh -c "$1"; }
-down() { "$here/sysboot.sh" down "$machine" --wipe; }
+down() { "$here/lib/sysboot.sh" down "$machine" --wipe; }
 
 # give FILE...: copies files to /root/give of the machine.
 give() {
     local root
-    root=$("$here/sysboot.sh" root "$machine") || return
+    root=$("$here/lib/sysboot.sh" root "$machine") || return
     mkdir -p "$root/root/give"
     cp "$@" "$root/root/give/"
 }
@@ -130,10 +138,10 @@ summary() {
 # made_root FOLDER SUITE PACKAGES [SCRIPT]: makes a root that can boot and runs the script there, unless the folder has one with these packages.
 made_root() (
     locks "$1"
-    recipe="$3 $(cksum <"$here/mkroot.sh")"
+    recipe="$3 $(cksum <"$here/lib/mkroot.sh")"
     [ "$(cat "$1.made" 2>/dev/null)" = "$recipe" ] && exit
     rm -rf --one-file-system "$1" "$1.made"
-    "$here/mkroot.sh" "$1" "$2" "$3" >"$1.log" 2>&1 || { tail "$1.log"; exit 1; }
+    "$here/lib/mkroot.sh" "$1" "$2" "$3" >"$1.log" 2>&1 || { tail "$1.log"; exit 1; }
     chroot "$1" sh -ec "${4:-}" && echo "$recipe" >"$1.made"
 )
 small_root=$roots/small-root

@@ -1,3 +1,5 @@
+"""Enrols a further node as crmsh does when that node joins."""
+
 import crmsh_here
 from crmsh import qdevice
 

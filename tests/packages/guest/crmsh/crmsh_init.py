@@ -1,3 +1,5 @@
+"""Enrols a cluster as crmsh does when it adds a quorum device."""
+
 import crmsh_here
 from crmsh import qdevice
 

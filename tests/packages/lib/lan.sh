@@ -1,15 +1,16 @@
-# A server and two nodes in one network, and the first steps on them.
+# Library for a server and two nodes in one network, and for the first steps on them.
+# shellcheck disable=SC2154 # common.sh sets these variables.
 
 lan=corosync-trial-$$
 machines="server node1 node2"
 
 # on MACHINE COMMAND: runs a shell command.
-on() { "$here/sysboot.sh" in "$1" sh -c "$2"; }
+on() { "$here/lib/sysboot.sh" in "$1" sh -c "$2"; }
 # online MACHINE COMMAND: the same with the network and the CAs of this machine, which lead to its mirrors.
 online() {
     on "$1" 'mkdir -p /usr/local/share/ca-certificates'
     tar -C /usr/local/share/ca-certificates -ch . | on "$1" 'tar -C /usr/local/share/ca-certificates -x && update-ca-certificates' &&
-        "$here/sysboot.sh" online "$1" sh -c "$2"
+        "$here/lib/sysboot.sh" online "$1" sh -c "$2"
 }
 
 # Starts the server and a running cluster of two nodes. The server's network namespace has the switch.
@@ -30,7 +31,7 @@ HOOK
     done
     [ "${cluster_conf:-}" != none ] || return 0
     for name in node1 node2; do
-        ${cluster_conf:-two_nodes} | "$here/sysboot.sh" in "$name" sh -c 'cat >/etc/corosync/corosync.conf; systemctl restart corosync'
+        ${cluster_conf:-two_nodes} | "$here/lib/sysboot.sh" in "$name" sh -c 'cat >/etc/corosync/corosync.conf; systemctl restart corosync'
     done
 }
 
@@ -52,14 +53,14 @@ plugs_in() { # MACHINE NUMBER
 boots() { # MACHINE
     local root=${node_root:-$trial_root}
     [[ $1 != server* ]] || root=${server_root:-$trial_root}
-    SB_HOOK=$work/names "$here/sysboot.sh" up "$1" "$root" "$lan-$1"
+    SB_HOOK=$work/names "$here/lib/sysboot.sh" up "$1" "$root" "$lan-$1"
 }
-reboots() { "$here/sysboot.sh" down "$1" && boots "$1"; }
+reboots() { "$here/lib/sysboot.sh" down "$1" && boots "$1"; }
 # The new network namespace knows none of the old connections.
 loses_power() { # NODE NUMBER
     ip -n "$lan-server" link delete "$1"
     kill -KILL "$(cat "$SB_DIR/$1/init.pid")"
-    "$here/sysboot.sh" down "$1" 2>/dev/null
+    "$here/lib/sysboot.sh" down "$1" 2>/dev/null
     ip netns delete "$lan-$1"
     plugs_in "$@"
 }
@@ -71,7 +72,7 @@ lan_down() {
     local name
     trap - EXIT
     for name in $(plugged_in); do
-        "$here/sysboot.sh" down "$name" --wipe
+        "$here/lib/sysboot.sh" down "$name" --wipe
         ip netns delete "$lan-$name"
     done
 }
@@ -161,7 +162,7 @@ token_in_output() { sed -n 's/.*join \([^ "]*\/[^ "]*\).*/\1/p' "$work/output"; 
 deliver() {
     local machine
     for machine in $machines; do
-        [[ $machine = server* ]] && give "$("$1" qnetd)" || give "$("$1" qdevice)"
+        if [[ $machine = server* ]]; then give "$("$1" qnetd)"; else give "$("$1" qdevice)"; fi
     done
 }
 
@@ -169,6 +170,7 @@ deliver() {
 have_votes() { # BEGIN
     soon "both nodes have the vote" votes 2
     echo "        $commands commands, $(($(date +%s) - $1)) s"
+    # shellcheck disable=SC2016 # The machine expands these words.
     check "over TLS" on server 'test "$(corosync-qnetd-tool -l -v | grep -c "TLS active:.*Yes")" = 2'
     check "the cluster is quorate with it" on node1 'corosync-quorumtool -s | grep "Flags:.*Quorate.*Qdevice"'
 }
@@ -201,15 +203,7 @@ warns_only_about_clock() {
     doctor_lacks server corosync-qnetd-tool '.severity == "error" or (.code | IN("clock", "tls-optional") | not)'
 }
 
-# The same over ssh, with the certificate program of each make.
-over_ssh() {
-    local make
-    for make in ours theirs; do
-        say "Quick start over ssh: $make"
-        quick_start $make
-        lan_down
-    done
-}
+# Sets up the machines over ssh, with the certificate program of one make.
 quick_start() { # MAKE
     local commands=0 begin name
     lan_up || return

@@ -1,5 +1,6 @@
-# shellcheck shell=bash disable=SC2154 # clone.sh sources this file after commands.sh.
-# An arbiter for ARM, installed with apt and run by qemu. It takes the place of the server's own.
+# Part of clone.sh: an arbiter for ARM, installed with apt and run by qemu. It takes the place of
+# the server's own.
+# shellcheck disable=SC2154 # The libraries set these variables.
 
 # Starts $holder, whose user namespace has the emulators. So the kernel of this machine does not use them anywhere else.
 starts_emulator() { # ROOT

@@ -1,4 +1,4 @@
-# Trials of the resource agent corosync-qnetd, with which a cluster manager runs the server.
+# Trials of deb.sh: the resource agent corosync-qnetd, with which a cluster manager runs the server.
 
 # ocf AGENT ACTION [OCF_RESKEY_NAME=VALUE...]: calls a resource agent of Debian's resource-agents.
 ocf() {
@@ -28,6 +28,7 @@ resource_agent() {
 
 # Two hosts of another cluster run the server for two nodes, of which one is down. The certificates were copied once.
 agent_moves_server() {
+    # shellcheck disable=SC2034 # lan_up reads it.
     local machines="server node1 node2 standby" token
     say "The resource agent moves the server between two hosts"
     machines_have resource-agents || return

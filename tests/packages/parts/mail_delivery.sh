@@ -1,5 +1,5 @@
-# shellcheck shell=bash disable=SC2016,SC2154 # The machines expand their commands, and mail.sh sets the variables.
 # Cases of mail.sh in which the mail server is away, slow or strict.
+# shellcheck disable=SC2016,SC2154 # The machines expand their commands, and mail.sh sets the variables.
 
 mail_settings=/etc/corosync/qdevice-mail.conf
 
@@ -106,7 +106,7 @@ sends_through_relay() { # MACHINE TOOL
 released_mail_hook() {
     local release hook=/etc/corosync/qnetd/hooks.d/mail
     for release in 45ca95d3 a67c8df8; do
-        git -C "$here" show $release:examples/hooks/mail | "$here/sysboot.sh" in server sh -c "install /dev/stdin $hook"
+        git -C "$here" show $release:examples/hooks/mail | "$here/lib/sysboot.sh" in server sh -c "install /dev/stdin $hook"
         # exim can still be starting after its restart, and the older hook would then lose the mail. Even later, its greeting takes seconds.
         soon "the mail server answers" on server 'nc -w 20 -W 1 127.0.0.1 25 </dev/null | grep ^220'
         fails_to_reload
@@ -142,7 +142,7 @@ removed_device() {
     step node2 "$tool remove --yes"
     # The daemon must keep notifying systemd while it waits for a hook that takes longer than its watchdog timeout.
     printf '#!/bin/sh\n# corosync-hook: mail\n/usr/share/corosync-qdevice/hooks/mail; sleep 30\n' |
-        "$here/sysboot.sh" in node1 install /dev/stdin /etc/corosync/qdevice-hooks.d/mail
+        "$here/lib/sysboot.sh" in node1 install /dev/stdin /etc/corosync/qdevice-hooks.d/mail
     step node1 "$tool remove --yes"
     check "systemd has not killed the daemon" lacks '[Ww]atchdog timeout' on node1 'journalctl -u corosync-qdevice'
     # systemd kills a delivery that Exim has started within the unit, so the mail may have to wait for a queue run.

@@ -1,5 +1,5 @@
-# shellcheck shell=bash disable=SC2016,SC2034,SC2154 # The machines expand these words, and the trials share variables.
-# What the trials with Docker and podman share: a stand-in for Debian's image, and questions to the container.
+# Library for Docker and podman: a stand-in for Debian's image, and questions to the container.
+# shellcheck disable=SC2016,SC2034,SC2154 # The machines expand these words, and the trials share variables.
 
 container_guide=dist/container/README.md
 image=localhost/corosync-qnetd

@@ -1,3 +1,5 @@
+"""Deletes the certificates as crmsh does when it removes a quorum device."""
+
 import crmsh_here
 from crmsh import qdevice
 

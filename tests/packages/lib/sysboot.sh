@@ -92,13 +92,14 @@ STAGE
     exec setsid "${nsw[@]}" unshare -f -p -m -u -i -C "${nflag[@]}" bash "$d/stage.sh"
   ) >"$d/log/console" 2>&1 </dev/null &
   outer=$!
+  # shellcheck disable=SC2016 # The inner shell expands these words.
   [ -z "${SB_OWNER:-}" ] || setsid -f bash -c 'while kill -0 "$SB_OWNER"; do kill -0 "$1" || exit; sleep 1; done
     kill -0 "$1" && "$0" down "$2"; [ -z "$3" ] || ip netns delete "$3"' "$0" $outer "$name" "$netns" </dev/null >/dev/null 2>&1 9>&-
   # PID 1 inside is the only child of the unshare process
   for _ in $(seq 100); do
     c=$(cat /proc/$outer/task/$outer/children 2>/dev/null)
     for p in $c; do
-      [ "$(cat /proc/$p/comm 2>/dev/null)" = systemd ] && { echo "$p" >"$d/init.pid"; break 2; }
+      [ "$(cat "/proc/$p/comm" 2>/dev/null)" = systemd ] && { echo "$p" >"$d/init.pid"; break 2; }
     done
     kill -0 $outer 2>/dev/null || { cat "$d/log/console" >&2; die "died while starting"; }
     sleep 0.1
@@ -121,7 +122,7 @@ in|online)
   reopen=
   for n in 0 1 2; do [ ! /proc/$$/fd/$n -ef /dev/null ] || reopen+=" $n<>/dev/null"; done
   [ -z "$reopen" ] || set -- sh -c "exec env \"\$@\"$reopen" sh "$@"
-  exec nsenter -t "$p" -m -u -i "${network[@]}" -p -C -- env -i HOME=/root TERM=${TERM:-dumb} LANG=C.UTF-8 \
+  exec nsenter -t "$p" -m -u -i "${network[@]}" -p -C -- env -i HOME=/root TERM="${TERM:-dumb}" LANG=C.UTF-8 \
     PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin "$@"
   ;;
 root) p=$(pid_of "$1") || die "$1 is not up"; echo "/proc/$p/root" ;;
