@@ -1,14 +1,15 @@
 //! The problems that the server observes in a cluster, and their wording.
 
 use super::entry::Course::{self, Ended, Lasting, Unstable};
-use super::grammar::{node_list, opening};
-use super::message::{NO_REBOOT, Wording, after_shutdown};
+use super::grammar::{Predicate, has, is, keeps, node_list, opening, plain};
+use super::message::{NO_REBOOT, Wording, after_shutdown, in_state};
 use super::peers::{SHUTDOWN, STOPPED_AND_LEFT};
 use super::tracker::Tracker;
 use super::urgency::{Departure, Urgency};
 use crate::base::{ClusterName, NodeId, NodeName, NodeNames, Time};
 use crate::report::Problem::{
-    self, ClientRejected, ClusterLost, ClusterStopped, NoVote, NodeApart, NodeMissing, NodeStopped,
+    self, ArbiterLost, ClientRejected, ClusterLost, ClusterStopped, Fault, NoQuorum, NoVote,
+    NodeApart, NodeMissing, NodeStopped,
 };
 use crate::report::{
     ClusterDiagnosis, ClusterReport, Condition, HealthLevel, NodeReport, REJECTION_FIX, apart_fix,
@@ -93,7 +94,7 @@ impl ClusterView<'_> {
             }
         };
         if found.lacks_quorum {
-            problems.push((Problem::NoQuorum, if_new(Urgency::Immediate)));
+            problems.push((NoQuorum, if_new(Urgency::Immediate)));
         } else {
             for node in self.nodes().map(|node| node.id) {
                 if found.inquorate.contains(&node) {
@@ -199,49 +200,53 @@ impl Wording for ClusterView<'_> {
         }
     }
 
-    fn predicate(&self, problem: &Problem, course: Course) -> String {
+    fn predicate(&self, problem: &Problem, course: Course) -> Predicate {
         let is_removed = |node| self.nodes().all(|one| one.id != node);
-        let text = match (problem, course) {
-            (_, Ended) if problem.node().is_some_and(is_removed) => "is no longer configured",
-            (ClientRejected, Lasting) => &format!(
-                "is rejecting connections from the cluster ({})",
-                self.rejection.unwrap_or("the log has the reason")
-            ),
-            (ClientRejected, Unstable) => "keeps rejecting connections from the cluster",
-            (ClientRejected, Ended) => "is no longer rejecting connections",
-            (ClusterLost, Lasting) => &format!("{LOST} ({})", self.last_contact()),
-            (ClusterStopped, Lasting) => &format!("{STOPPED} ({})", self.last_contact()),
-            (ClusterLost | ClusterStopped, Unstable) => "keeps losing all nodes",
-            (ClusterLost | ClusterStopped, Ended) => "is in contact with the cluster again",
-            (NodeStopped(_), Lasting) => STOPPED_AND_LEFT,
+        match (problem, course) {
+            (_, Ended) if problem.node().is_some_and(is_removed) => is("no longer configured"),
+            (ClientRejected, Lasting) => is("rejecting connections from the cluster")
+                .with_remark(self.rejection.unwrap_or("the log has the reason")),
+            (ClientRejected, Unstable) => keeps("rejecting connections from the cluster"),
+            (ClientRejected, Ended) => is("no longer rejecting connections"),
+            (ClusterLost, Lasting) => {
+                has("lost all nodes, so the cluster may be down").with_remark(self.last_contact())
+            }
+            (ClusterStopped, Lasting) => {
+                plain("shut down its quorum device cleanly").with_remark(self.last_contact())
+            }
+            (ClusterLost | ClusterStopped, Unstable) => keeps("losing all nodes"),
+            (ClusterLost | ClusterStopped, Ended) => is("in contact with the cluster again"),
+            (NodeStopped(_), Lasting) => plain(STOPPED_AND_LEFT),
             (NodeMissing(node), Lasting) if self.departure(*node) == Departure::Silent => {
-                "stopped responding (no shutdown was announced, and the rest of the cluster has lost contact too)"
+                plain("stopped responding").with_remark(
+                    "no shutdown was announced, and the rest of the cluster has lost contact too",
+                )
             }
-            (NodeMissing(_), Lasting) => "is down or cut off",
-            (NodeMissing(_) | NodeStopped(_), Unstable) => "keeps dropping out of the cluster",
+            (NodeMissing(_), Lasting) => is("down or cut off"),
+            (NodeMissing(_) | NodeStopped(_), Unstable) => keeps("dropping out of the cluster"),
             (NodeApart(node), Lasting) if self.departure(*node) == Departure::Clean => {
-                "stopped corosync-qdevice"
+                plain("stopped corosync-qdevice")
             }
-            (NodeApart(_), Lasting) => "is not connected to this arbiter",
-            (NodeApart(_), Unstable) => "keeps losing the connection to this arbiter",
+            (NodeApart(_), Lasting) => is("not connected to this arbiter"),
+            (NodeApart(_), Unstable) => keeps("losing the connection to this arbiter"),
             (NodeMissing(_) | NodeStopped(_) | NodeApart(_), Ended) => {
-                "is connected to this arbiter again"
+                is("connected to this arbiter again")
             }
-            (NoVote(node), Lasting) if self.is_disputed(*node) => "has no vote from this arbiter",
+            (NoVote(node), Lasting) if self.is_disputed(*node) => has("no vote from this arbiter"),
             (NoVote(node), Lasting) if self.found.split_off.contains(node) => {
-                "is separated from other nodes"
+                is("separated from other nodes")
             }
-            (NoVote(node), Lasting) if self.found.inquorate.contains(node) => "has no quorum",
-            (NoVote(_), Lasting) => "has no vote from this arbiter",
-            (NoVote(_), Unstable) => "keeps losing the vote or quorum",
-            (NoVote(_), Ended) if self.found.lacks_quorum => "is still without quorum",
-            (NoVote(_), Ended) => "has the vote and quorum again",
-            // The only other problem that the server can observe is the loss of quorum.
-            (_, Lasting) => "sees no node with quorum",
-            (_, Unstable) => "keeps seeing the connected nodes lose quorum",
-            (_, Ended) => "sees a node with quorum again",
-        };
-        text.to_owned()
+            (NoVote(node), Lasting) if self.found.inquorate.contains(node) => has("no quorum"),
+            (NoVote(_), Lasting) => has("no vote from this arbiter"),
+            (NoVote(_), Unstable) => keeps("losing the vote or quorum"),
+            (NoVote(_), Ended) if self.found.lacks_quorum => is("still without quorum"),
+            (NoVote(_), Ended) => has("the vote and quorum again"),
+            (NoQuorum, Lasting) => plain("sees no node with quorum"),
+            (NoQuorum, Unstable) => keeps("seeing the connected nodes lose quorum"),
+            (NoQuorum, Ended) => plain("sees a node with quorum again"),
+            // Only a node observes these.
+            (Fault(_) | ArbiterLost(_), _) => in_state(problem, course),
+        }
     }
 
     fn advice(&self, problem: &Problem, course: Course, who: &str) -> String {
@@ -259,7 +264,7 @@ impl Wording for ClusterView<'_> {
                 "check the network between the nodes (corosync-cfgtool -s on a node shows the links)".to_owned()
             }
             (NoVote(_), _) => format!("{doctor} {who}"),
-            (_, _) => format!("{doctor} a node"),
+            (NoQuorum | Fault(_) | ArbiterLost(_), _) => format!("{doctor} a node"),
         }
     }
 
@@ -296,6 +301,3 @@ impl Wording for ClusterView<'_> {
         cluster_condition(self.report)
     }
 }
-
-const LOST: &str = "has lost all nodes, so the cluster may be down";
-const STOPPED: &str = "shut down its quorum device cleanly";

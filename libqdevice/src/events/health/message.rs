@@ -1,7 +1,7 @@
 //! Turns an announcement into an event that says what happened, what it means now, and what to do.
 
 use super::entry::Course;
-use super::grammar::{clause, list, opening};
+use super::grammar::{Predicate, is, keeps, list, opening};
 use super::recurrence::STAY;
 use super::tracker::Announcement;
 use crate::base::{Change, is_unprintable};
@@ -14,8 +14,8 @@ use crate::report::{Code, Condition, HealthLevel, HealthState, Problem};
 pub(super) trait Wording {
     /// Returns the subject of the sentences about a problem, such as `n1`.
     fn subject(&self, problem: &Problem) -> String;
-    /// Returns the rest of the sentence, such as `stopped responding`. A summary omits any remark in parentheses.
-    fn predicate(&self, problem: &Problem, course: Course) -> String;
+    /// Returns the rest of the sentence, such as `stopped responding`.
+    fn predicate(&self, problem: &Problem, course: Course) -> Predicate;
     /// Returns what to do. `who` lists the subjects that have this problem.
     fn advice(&self, problem: &Problem, course: Course, who: &str) -> String;
     /// Returns what the open problems mean for the cluster.
@@ -28,22 +28,22 @@ struct Statement<'a> {
     problem: &'a Problem,
     course: Course,
     subjects: Vec<String>,
-    predicate: String,
+    predicate: Predicate,
 }
 
 impl Statement<'_> {
     fn text(&self) -> String {
-        clause(&self.subjects, &self.predicate)
+        self.predicate.clause(&self.subjects)
     }
 
     /// Returns the statement in a few words, and says so if a shutdown explains a loss of quorum.
     fn summary(&self, open: &[(Problem, Course)]) -> String {
-        let short = self.predicate.split(" (").next().unwrap_or_default();
+        let short = self.predicate.summary(&self.subjects);
         let lacks_quorum = *self.problem == Problem::NoQuorum && self.course != Course::Ended;
         if lacks_quorum && is_planned(open) {
-            return clause(&self.subjects, short) + " after a clean shutdown";
+            return short + " after a clean shutdown";
         }
-        clause(&self.subjects, short)
+        short
     }
 
     fn advice(&self, wording: &impl Wording) -> String {
@@ -194,6 +194,16 @@ pub(super) fn unstable_finding(
         .or("This warning clears after four minutes without a failure");
     let sentences: Vec<String> = statements.iter().map(|one| opening(one.text())).collect();
     Some(Finding::warning(Code::Unstable, sentences.join(". "), fix))
+}
+
+/// Returns the predicate for a problem that has no sentence of its own on this host.
+pub(super) fn in_state(problem: &Problem, course: Course) -> Predicate {
+    let word = problem.word();
+    match course {
+        Course::Lasting => is(format!("in state {word}")),
+        Course::Unstable => keeps(format!("returning to state {word}")),
+        Course::Ended => is(format!("no longer in state {word}")),
+    }
 }
 
 /// Returns the advice for nodes that have shut down cleanly.

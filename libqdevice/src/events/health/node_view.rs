@@ -1,14 +1,15 @@
 //! The problems of a node's diagnosis in the light of how they began, and their wording in an alarm.
 
 use super::entry::Course::{self, Ended, Lasting, Unstable};
-use super::grammar::{node_list, opening};
-use super::message::{NO_REBOOT, Wording, after_shutdown};
+use super::grammar::{Predicate, has, is, keeps, node_list, opening, plain};
+use super::message::{NO_REBOOT, Wording, after_shutdown, in_state};
 use super::peers::{Peers, STOPPED_AND_LEFT};
 use super::tracker::Tracker;
 use super::urgency::{Departure, SETTLING, Urgency};
 use crate::base::{NodeId, NodeState, ServerLoss, Time, Vote};
 use crate::report::Problem::{
-    self, ArbiterLost, Fault, NoVote, NodeApart, NodeMissing, NodeStopped,
+    self, ArbiterLost, ClientRejected, ClusterLost, ClusterStopped, Fault, NoQuorum, NoVote,
+    NodeApart, NodeMissing, NodeStopped,
 };
 use crate::report::{
     BROKEN_LINK_FIX, BackingServer, Condition, DeviceReport, Diagnosis, HealthState, apart_fix,
@@ -54,18 +55,15 @@ impl NodeView<'_> {
     }
 
     /// Adds what a report cannot show: how a problem has begun. `None` if this node has caused it on purpose.
-    #[expect(
-        clippy::wildcard_enum_match_arm,
-        reason = "a node has no further evidence about its other problems"
-    )]
     fn assess(&self, now: Time, problem: Problem, tracker: &Tracker) -> Option<(Problem, Urgency)> {
         let urgency = match &problem {
             NodeMissing(node) => return Some(self.of_absent(*node, tracker)),
             ArbiterLost(host) => return self.of_arbiter(host),
             NodeApart(node) => self.of_apart(now, *node),
-            Problem::NoQuorum if self.was_quorate => Urgency::Immediate,
+            NoQuorum if self.was_quorate => Urgency::Immediate,
             NoVote(_) => Urgency::Aftermath,
-            _ => Urgency::Routine,
+            NoQuorum | Fault(_) | NodeStopped(_) | ClientRejected | ClusterLost
+            | ClusterStopped => Urgency::Routine,
         };
         Some((problem, urgency))
     }
@@ -138,32 +136,35 @@ impl NodeView<'_> {
             .is_some_and(|one| !one.is_connected() && one.rejects_node())
     }
 
-    fn arbiter_loss(&self, host: &str, course: Course) -> String {
+    fn arbiter_loss(&self, host: &str, course: Course) -> Predicate {
         let arbiter = format!("the arbiter at {}", host.escape_debug());
-        let remark = match self.links.get(host) {
-            _ if self.is_rejected_by(host) => " (the arbiter answers, but the handshake fails)",
-            Some(Link::Lost(ServerLoss::Closed) | Link::Stopped) => " (it closed the connection)",
-            Some(Link::Lost(ServerLoss::Silent)) => " (no replies are arriving)",
-            Some(_) | None => "",
+        let lost = has(format!("no connection to {arbiter}"));
+        let lost = match self.links.get(host) {
+            _ if self.is_rejected_by(host) => {
+                lost.with_remark("the arbiter answers, but the handshake fails")
+            }
+            Some(Link::Lost(ServerLoss::Closed) | Link::Stopped) => {
+                lost.with_remark("it closed the connection")
+            }
+            Some(Link::Lost(ServerLoss::Silent)) => lost.with_remark("no replies are arriving"),
+            Some(_) | None => lost,
         };
         let is_used = self
             .server(host)
             .is_some_and(|one| one.is_connected() || one.counts);
         match course {
-            Lasting => format!("has no connection to {arbiter}{remark}"),
-            Unstable => format!("keeps losing the connection to {arbiter}"),
-            Ended if is_used => format!("has reconnected to {arbiter}"),
-            Ended => format!("no longer uses {arbiter}"),
+            Lasting => lost,
+            Unstable => keeps(format!("losing the connection to {arbiter}")),
+            Ended if is_used => has(format!("reconnected to {arbiter}")),
+            Ended => plain(format!("no longer uses {arbiter}")),
         }
     }
 
-    fn fault(&self, state: HealthState, course: Course) -> String {
-        let word = state.word();
-        match (course, self.diagnosis.describe(&Fault(state))) {
-            (Lasting, Some(finding)) => format!("is in state {word} ({})", finding.text),
-            (Lasting, None) => format!("is in state {word}"),
-            (Unstable, _) => format!("keeps returning to state {word}"),
-            (Ended, _) => format!("is no longer in state {word}"),
+    fn fault(&self, problem: &Problem, course: Course) -> Predicate {
+        let predicate = in_state(problem, course);
+        match self.diagnosis.describe(problem) {
+            Some(finding) if course == Lasting => predicate.with_remark(finding.text),
+            Some(_) | None => predicate,
         }
     }
 
@@ -174,13 +175,14 @@ impl NodeView<'_> {
         })
     }
 
-    fn absence(&self, node: NodeId) -> &'static str {
+    fn absence(&self, node: NodeId) -> Predicate {
         if !self.report.quorate || self.diagnosis.is_cut_off() {
-            "is unreachable from here"
+            is("unreachable from here")
         } else if self.peers.departure(node) == Departure::Silent {
-            "stopped responding (no shutdown was announced, so this may be a crash or a network split)"
+            plain("stopped responding")
+                .with_remark("no shutdown was announced, so this may be a crash or a network split")
         } else {
-            "is down or cut off"
+            is("down or cut off")
         }
     }
 
@@ -239,36 +241,38 @@ impl Wording for NodeView<'_> {
         self.report.names().phrase(node)
     }
 
-    fn predicate(&self, problem: &Problem, course: Course) -> String {
+    fn predicate(&self, problem: &Problem, course: Course) -> Predicate {
         let is_removed = |node| self.report.configured.iter().all(|one| one.id != node);
-        let text = match (problem, course) {
-            (_, Ended) if problem.node().is_some_and(is_removed) => "is no longer configured",
-            (Fault(state), _) => return self.fault(*state, course),
-            (ArbiterLost(host), _) => return self.arbiter_loss(host, course),
-            (NodeStopped(_), Lasting) => STOPPED_AND_LEFT,
+        match (problem, course) {
+            (_, Ended) if problem.node().is_some_and(is_removed) => is("no longer configured"),
+            (Fault(_), _) => self.fault(problem, course),
+            (ArbiterLost(host), _) => self.arbiter_loss(host, course),
+            (NodeStopped(_), Lasting) => plain(STOPPED_AND_LEFT),
             (NodeMissing(node), Lasting) => self.absence(*node),
-            (NodeMissing(_) | NodeStopped(_), Unstable) => "keeps dropping out of the cluster",
-            (NodeMissing(_) | NodeStopped(_), Ended) => "is reachable in the cluster again",
-            (NodeApart(node), Lasting) if self.peers.has_ended(*node) => "stopped corosync-qdevice",
+            (NodeMissing(_) | NodeStopped(_), Unstable) => keeps("dropping out of the cluster"),
+            (NodeMissing(_) | NodeStopped(_), Ended) => is("reachable in the cluster again"),
+            (NodeApart(node), Lasting) if self.peers.has_ended(*node) => {
+                plain("stopped corosync-qdevice")
+            }
             (NodeApart(_), Lasting) if !self.report.hears_arbiters() => {
-                "had no connection to the arbiter when this node could last tell"
+                plain("had no connection to the arbiter when this node could last tell")
             }
             (NodeApart(_), Ended) if !self.report.hears_arbiters() => {
-                "had reconnected to the arbiter when this node could last tell"
+                plain("had reconnected to the arbiter when this node could last tell")
             }
-            (NodeApart(_), Lasting) => "is not connected to the arbiter",
-            (NodeApart(_), Unstable) => "keeps losing the connection to the arbiter",
-            (NodeApart(_), Ended) => "is connected to the arbiter again",
-            (NoVote(_), Lasting) => "has no vote from the arbiter",
-            (NoVote(_), Unstable) => "keeps losing the vote of the arbiter",
-            (NoVote(_), Ended) if self.report.cast.vote == Vote::Ack => "has the vote again",
-            (NoVote(_), Ended) => "still has no vote",
-            // The only other problem of a node is the loss of its quorum.
-            (_, Lasting) => "has no quorum",
-            (_, Unstable) => "keeps losing quorum",
-            (_, Ended) => "has quorum again",
-        };
-        text.to_owned()
+            (NodeApart(_), Lasting) => is("not connected to the arbiter"),
+            (NodeApart(_), Unstable) => keeps("losing the connection to the arbiter"),
+            (NodeApart(_), Ended) => is("connected to the arbiter again"),
+            (NoVote(_), Lasting) => has("no vote from the arbiter"),
+            (NoVote(_), Unstable) => keeps("losing the vote of the arbiter"),
+            (NoVote(_), Ended) if self.report.cast.vote == Vote::Ack => has("the vote again"),
+            (NoVote(_), Ended) => plain("still has no vote"),
+            (NoQuorum, Lasting) => has("no quorum"),
+            (NoQuorum, Unstable) => keeps("losing quorum"),
+            (NoQuorum, Ended) => has("quorum again"),
+            // Only an arbiter observes these.
+            (ClientRejected | ClusterLost | ClusterStopped, _) => in_state(problem, course),
+        }
     }
 
     fn advice(&self, problem: &Problem, course: Course, who: &str) -> String {
@@ -278,7 +282,7 @@ impl Wording for NodeView<'_> {
                 "check the network between the nodes (corosync-cfgtool -s on each node shows its links). For details, {doctor}"
             ),
             (Fault(HealthState::RingStalled), _) => BROKEN_LINK_FIX.to_owned(),
-            (Fault(_) | NoVote(_), _) => doctor,
+            (Fault(_) | NoVote(_) | ClientRejected | ClusterLost | ClusterStopped, _) => doctor,
             (ArbiterLost(host), _) if self.is_rejected_by(host) => {
                 format!("{doctor} {CHECK_ACCESS}. {NO_REBOOT}")
             }
@@ -297,7 +301,7 @@ impl Wording for NodeView<'_> {
             (ArbiterLost(_) | NodeApart(_), _) => {
                 format!("check the network between {who} and the arbiter. {NO_REBOOT}")
             }
-            (_, _) => format!("check the state of {who}, and {LINKS}"),
+            (NoQuorum | NodeMissing(_), _) => format!("check the state of {who}, and {LINKS}"),
         }
     }
 
