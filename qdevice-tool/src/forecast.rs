@@ -24,7 +24,8 @@ fn show(context: &Context, votequorum: Votequorum) -> Exit {
     let Some(mut forecast) = doctor::forecast(&situation) else {
         return context.tool.failed(&fault(Source::at(&socket), votequorum));
     };
-    let (names, risks) = (situation.names(), diagnosis.verdict.risks);
+    let names = situation.names();
+    let risks = diagnosis.verdict.risks;
     // The diagnosis may know a better fix than the report of the daemon.
     if let Some(health) = &mut forecast.health {
         let mut findings = diagnosis.findings.iter();

@@ -61,7 +61,9 @@ pub fn commands() -> clap::Command {
 }
 
 fn execute(command: Command, context: &Context, votequorum: Votequorum) -> Exit {
-    let (tool, daemon, format) = (context.tool, context.daemon(), context.format);
+    let tool = context.tool;
+    let daemon = context.daemon();
+    let format = context.format;
     match command {
         Command::Status(timeout) => status::run(context, votequorum, timeout),
         Command::Device => reports::device(context, votequorum),

@@ -9,7 +9,8 @@ use tool_common::answer::{Failed, Source};
 pub(crate) fn give(daemon: Source<'_>, order: &str) -> Result<impl Read + use<>> {
     let mut connection = connect(daemon.socket()).map_err(Failed::Connect)?;
     connection.write_all(format!("{order} attached\n").as_bytes())?;
-    let (mut reply, mut status) = (BufReader::new(connection), String::new());
+    let mut reply = BufReader::new(connection);
+    let mut status = String::new();
     reply.read_line(&mut status)?;
     match status.as_str() {
         "OK\n" => Ok(reply),

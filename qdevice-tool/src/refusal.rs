@@ -7,7 +7,8 @@ use tool_common::problem::Problem;
 
 /// Returns a problem whose fix the doctor can propose in place of the command. It ends with a repetition of the command.
 pub(crate) fn refusal(reason: impl Into<String>, fix: impl IntoFix) -> Problem {
-    let (reason, mut fix) = (reason.into(), fix.into());
+    let reason = reason.into();
+    let mut fix = fix.into();
     if !fix.steps().contains(&Step::AgainOnEveryNode) {
         fix = fix.then([Step::Again]);
     }

@@ -32,7 +32,8 @@ pub(crate) fn history(context: &Context, layout: Layout) -> Exit {
 }
 
 pub(crate) fn heuristics(context: &Context, layout: Layout) -> Exit {
-    let (tool, daemon) = (context.tool, context.daemon());
+    let tool = context.tool;
+    let daemon = context.daemon();
     let request = QdeviceJson::Heuristics.line();
     match (context.format, layout) {
         (Format::Json, _) => tool.pass_on(daemon, &request),
@@ -62,10 +63,8 @@ pub(crate) fn metrics(context: &Context, votequorum: Votequorum, options: Metric
         context,
         up: "corosync_qdevice_up",
         read: |daemon: Source<'_>| {
-            let (status, run) = (
-                status(daemon)?,
-                daemon.read(&QdeviceJson::Heuristics.line())?,
-            );
+            let status = status(daemon)?;
+            let run = daemon.read(&QdeviceJson::Heuristics.line())?;
             // Without quorum the metric is absent, and the diagnosis would search the journal.
             let survives = if status.quorate {
                 let (_, diagnosis) =

@@ -88,7 +88,8 @@ struct Arbiter {
 
 impl Summary {
     fn of(situation: &Situation, diagnosis: Diagnosis, heading: Heading) -> Self {
-        let (report, view) = (situation.report(), situation.view());
+        let report = situation.report();
+        let view = situation.view();
         let conf = situation.file.as_ref().ok();
         let configured_name = || conf?.text("totem.cluster_name");
         let servers = report.iter().flat_map(|report| report.all_servers());

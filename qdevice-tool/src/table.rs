@@ -11,7 +11,9 @@ use tool_common::words;
 
 /// Shows a node, then the configured nodes of its cluster.
 pub(crate) fn node(report: &DeviceReport, width: u16) -> String {
-    let (now, link, cast) = (report.heading.at_ms, &report.link, &report.cast);
+    let now = report.heading.at_ms;
+    let link = &report.link;
+    let cast = &report.cast;
     let when =
         |at: Option<Moment>| at.map_or("never".to_owned(), |at| words::ago(at, now) + " ago");
     let vote = match (cast.vote, cast.active) {

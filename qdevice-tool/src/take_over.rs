@@ -18,7 +18,8 @@ const WARNING: &str = "A takeover causes split brain if a missing node is still 
 
 /// Runs the option `--take-over`. The daemon names its own reasons against it.
 pub(crate) fn run_option(context: &Context, votequorum: Votequorum, request: &TextRequest) -> Exit {
-    let (tool, daemon) = (context.tool, context.daemon());
+    let tool = context.tool;
+    let daemon = context.daemon();
     let status = reports::status(daemon).ok();
     if status.as_ref().is_some_and(waits_for_absent_nodes) {
         let options = ChangeOptions {

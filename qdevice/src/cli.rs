@@ -53,8 +53,10 @@ pub enum CliError {
 
 /// Parses the command line. `args` starts with the name of the program.
 pub fn read(args: impl IntoIterator<Item = OsString>) -> Result<Invocation, CliError> {
-    let (mut debug, mut place) = (0_u8, Place::Background);
-    let (mut settings, mut group) = (QdeviceSettings::default(), None);
+    let mut debug = 0_u8;
+    let mut place = Place::Background;
+    let mut settings = QdeviceSettings::default();
+    let mut group = None;
     for given in parse(&command(), args) {
         let given = given?;
         match given.letter {

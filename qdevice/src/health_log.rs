@@ -64,7 +64,8 @@ impl HealthLog {
 
 /// Ignores the text, which may change with every attempt to connect, and the fix of a slow link, which follows every measurement.
 fn is_same(one: &Health, other: &Health) -> bool {
-    let (old, new) = (&one.finding, &other.finding);
+    let old = &one.finding;
+    let new = &other.finding;
     one.state == other.state
         && old.severity == new.severity
         && (old.remedy == new.remedy || new.code == Code::SlowLink)

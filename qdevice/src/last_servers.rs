@@ -129,7 +129,8 @@ impl LastServers {
             self.unwritten = self.unwritten.max(Some(change));
             return;
         }
-        let (path, text) = (self.path.clone(), self.list.to_text());
+        let path = self.path.clone();
+        let text = self.list.to_text();
         let guard = DiskWork::begin();
         let task = spawn_blocking(move || {
             let _guard = guard;

@@ -18,7 +18,8 @@ pub(crate) fn store(lock_file: &str, vote: &LeftVote) -> bool {
     let text = vote.to_text();
     let written = stored_file::replace(&path, READABLE, |file| file.write_all(text.as_bytes()));
     if let Err(error) = &written {
-        let (path, error) = (path.display(), Numbered(error));
+        let path = path.display();
+        let error = Numbered(error);
         tell!(
             Warning,
             "Can't write {path}: {error}. The vote will be withdrawn during this restart"

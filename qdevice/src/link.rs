@@ -178,7 +178,8 @@ impl Link {
     /// Changes the message size limits of the current connection.
     pub(crate) fn limit(&mut self, receive: u32, send: u32) {
         if let State::Up { framed, limits } = &mut self.state {
-            (limits.receive, limits.send) = (to_usize(receive), to_usize(send));
+            limits.receive = to_usize(receive);
+            limits.send = to_usize(send);
             framed.set_receive_limit(limits.receive);
         }
     }
@@ -247,7 +248,8 @@ impl Link {
                     if let Some(misdated) = misdated {
                         tell(Level::Warning, &misdated);
                     }
-                    let (has_certificate, limits) = (*has_certificate, *limits);
+                    let has_certificate = *has_certificate;
+                    let limits = *limits;
                     self.certified = transport.peer_identity();
                     let framed = Framed::new(transport, limits.receive);
                     self.state = State::Up { framed, limits };

@@ -37,7 +37,8 @@ fn lost(cluster: &LostCluster) -> Finding {
 }
 
 fn unstable(cluster: &UnstableCluster) -> Finding {
-    let (name, finding) = (cluster.name.escape_debug(), cluster.finding.clone());
+    let name = cluster.name.escape_debug();
+    let finding = cluster.finding.clone();
     Finding {
         text: format!("Cluster \"{name}\" is unstable. {}", finding.text),
         ..finding

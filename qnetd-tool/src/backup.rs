@@ -37,7 +37,8 @@ pub(crate) struct RestoreOptions {
 
 pub(crate) fn backup(context: &Context, options: &BackupOptions) -> Exit {
     change::run(context, "backup", options.change, |change| {
-        let (server, file) = (Installed::find(context)?, &options.file);
+        let server = Installed::find(context)?;
+        let file = &options.file;
         if file == Path::new("-") {
             let reason = "This command cannot write the backup to standard output";
             let fix = "to write to a pipe, run corosync-qnetd-certutil --backup -";

@@ -15,7 +15,8 @@ use tool_common::tool::{Exit, print};
 use tool_common::watch::Watch;
 
 pub(crate) fn server(context: &Context) -> Result<Exit, Failed> {
-    let (daemon, request) = (context.daemon(), QnetdJson::Status);
+    let daemon = context.daemon();
+    let request = QnetdJson::Status;
     report(context, &request, |screen| {
         Ok(screen.paint(&table::arbiter(&daemon.ask(&request)?, screen.width)))
     })
@@ -30,7 +31,8 @@ pub(crate) fn security(context: &Context) -> Result<Exit, Failed> {
 }
 
 pub(crate) fn nodes(context: &Context, cluster: Option<OsString>) -> Result<Exit, Failed> {
-    let (daemon, request) = (context.daemon(), QnetdJson::List(cluster.map(name_of)));
+    let daemon = context.daemon();
+    let request = QnetdJson::List(cluster.map(name_of));
     report(context, &request, |screen| {
         Ok(screen.paint(&table::clusters(&daemon.ask(&request)?, screen.width)))
     })
@@ -58,7 +60,8 @@ pub(crate) fn history(
     let name = named_or_only(daemon, cluster)?;
     let request = QnetdJson::History(name.clone());
     report(context, &request, |screen| {
-        let (history, names) = (daemon.ask(&request)?, node_names(daemon, &name)?);
+        let history = daemon.ask(&request)?;
+        let names = node_names(daemon, &name)?;
         Ok(match layout {
             Layout::Sentences => history::of_cluster(&names, &history),
             Layout::Table => screen.paint(&table::history(&names, &history, screen.width)),

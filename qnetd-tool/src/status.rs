@@ -107,7 +107,8 @@ struct Cluster<'a> {
 
 impl<'a> Cluster<'a> {
     fn of(diagnosis: &'a ClusterDiagnosis) -> Self {
-        let (report, verdict) = (&diagnosis.report, &diagnosis.verdict);
+        let report = &diagnosis.report;
+        let verdict = &diagnosis.verdict;
         Self {
             name: &report.name,
             algorithm: report.algorithm,

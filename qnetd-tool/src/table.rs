@@ -70,11 +70,10 @@ pub(crate) fn clusters(list: &ClusterList, width: u16) -> String {
             let first = |text: String| if index == 0 { text } else { String::new() };
             let name = first(printable(&cluster.name));
             let sees = NodeNames::default().list(&node.membership);
-            let (vote, heard) = (vote(cluster, node), words::ago(node.last_heard_at_ms, now));
-            let (id, address) = (
-                words::cell(node.id, node.name.as_ref()),
-                address::shown(&node.address),
-            );
+            let vote = vote(cluster, node);
+            let heard = words::ago(node.last_heard_at_ms, now);
+            let id = words::cell(node.id, node.name.as_ref());
+            let address = address::shown(&node.address);
             rows.push(if is_wide {
                 vec![
                     name,

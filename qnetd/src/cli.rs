@@ -129,7 +129,8 @@ pub(crate) fn read(
     args: impl IntoIterator<Item = OsString>,
     deprecated: &mut Vec<Deprecated>,
 ) -> Result<Invocation, CliError> {
-    let (mut cli, mut debug) = (Cli::default(), 0_u8);
+    let mut cli = Cli::default();
+    let mut debug = 0_u8;
     for given in parse(&command(), args) {
         let given = given.map_err(CliError::Option)?;
         match given.letter {

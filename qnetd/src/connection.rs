@@ -158,7 +158,8 @@ impl Connection {
             self.client.memory.set(framed.held());
             if framed.queued() > self.client.limits.queued && !queue_overflowed {
                 queue_overflowed = true;
-                let (peer, fault) = (self.client.peer, SendFault::QueueFull);
+                let peer = self.client.peer;
+                let fault = SendFault::QueueFull;
                 self.hub.lock().handle(Event::SendFailed { peer, fault });
             }
         }

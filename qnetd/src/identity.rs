@@ -23,7 +23,8 @@ impl IdentityChange {
         if identity != server.identity() {
             server.expect_votes_of_other_identity(now);
         }
-        (self.wanted, self.is_pending) = (identity, true);
+        self.wanted = identity;
+        self.is_pending = true;
     }
 
     /// Whether [`advance`](Self::advance) has steps left.

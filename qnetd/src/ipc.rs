@@ -153,7 +153,8 @@ fn answer_in_json(server: &Server, request: QnetdJson, query: Query<'_>) -> Answ
 
 /// Returns the decisions about a cluster and the last failures of its clients. `None` if there are neither.
 pub(crate) fn history(server: &Server, failures: &Failures, name: &ClusterName) -> Option<History> {
-    let (heading, failures) = (heading("qnetd-history"), failures.of(name));
+    let heading = heading("qnetd-history");
+    let failures = failures.of(name);
     match server.history(name, heading.clone(), &wall_moment) {
         Some(history) => Some(History {
             failures,
@@ -199,7 +200,8 @@ fn list_piece(
     from: Option<u64>,
     next: Option<Cursor>,
 ) -> Result<Vec<u8>, serde_json::Error> {
-    let (first, last) = (from.is_none(), next.is_none());
+    let first = from.is_none();
+    let last = next.is_none();
     let mut text = Vec::new();
     if first {
         serde_json::to_writer(&mut text, &heading("qnetd-list"))?;

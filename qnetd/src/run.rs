@@ -164,7 +164,9 @@ fn serve(cli: &Cli, readiness: &mut Option<Readiness>) -> Result<(), Fatal> {
         let (requests, hub_requests, certificate_events) = Requests::new();
         let hooks = publish_events(cli, &event_publisher, hub_requests);
         let (join_results, join_notices) = mpsc::channel(JOIN_NOTICES);
-        let (mut tls, mut joins, mut renewed_keys) = (None, None, None);
+        let mut tls = None;
+        let mut joins = None;
+        let mut renewed_keys = None;
         if let (Some((keys, follower)), Some(handshakes), Some(dir)) = (keys, handshakes, database)
         {
             let follower = follower.follow(certificate_events);
@@ -290,7 +292,8 @@ fn load_keys(source: KeySource) -> Result<(Keys, Follower<Keys>), Fatal> {
         level: Level::Crit,
         // Not a reason to create a new database: every cluster would have to enrol again.
         text: if let CertError::Closed { path, reason } = &error {
-            let (path, fix) = (path.display(), owner_fix(&keys_dir));
+            let path = path.display();
+            let fix = owner_fix(&keys_dir);
             format!("NSS error: {path}: {reason}. {fix}")
         } else {
             format!(

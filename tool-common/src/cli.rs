@@ -92,7 +92,8 @@ pub fn declaration<C: Commands>() -> clap::Command {
         .lines()
         .map(|line| format!("  {line}"))
         .collect();
-    let (heading, examples) = (STYLES.get_header(), examples.join("\n"));
+    let heading = STYLES.get_header();
+    let examples = examples.join("\n");
     let help = Arg::new("help").long("help").action(ArgAction::Help);
     let version = Arg::new("version")
         .long("version")

@@ -14,7 +14,8 @@ pub struct Problem {
 
 impl Problem {
     pub fn new(reason: impl Into<String>, step: Step) -> Self {
-        let (reason, fix) = (reason.into(), step.into());
+        let reason = reason.into();
+        let fix = step.into();
         Self { reason, fix }
     }
 

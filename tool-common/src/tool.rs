@@ -64,7 +64,8 @@ impl Tool {
             Ok(line) => line,
             Err(error) => return self.failed(&Failed::NotSendable(error)),
         };
-        let (out, err) = (&mut io::stdout().lock(), &mut io::stderr().lock());
+        let out = &mut io::stdout().lock();
+        let err = &mut io::stderr().lock();
         match ask(daemon, &line, out, err) {
             Ok(Status::Ok) => Exit::Done,
             Ok(Status::Error) => Exit::Refused,
@@ -87,7 +88,8 @@ impl Tool {
     }
 
     pub(crate) fn show_usage(self) -> Exit {
-        let (name, usage) = (self.name, self.usage);
+        let name = self.name;
+        let usage = self.usage;
         print(&format!("usage: {name} {usage}\n{}", help_hint(name)));
         Exit::Usage
     }

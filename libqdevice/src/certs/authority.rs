@@ -242,12 +242,14 @@ fn set_lifetime(
     (begin, end): Lifetime,
     issuer: Option<&X509Ref>,
 ) -> Result<(), ErrorStack> {
-    let (start, end) = (asn1(begin)?, asn1(end)?);
+    let start = asn1(begin)?;
+    let end = asn1(end)?;
     let Some(issuer) = issuer else {
         builder.set_not_before(&start)?;
         return builder.set_not_after(&end);
     };
-    let (earliest, latest) = (issuer.not_before(), issuer.not_after());
+    let earliest = issuer.not_before();
+    let latest = issuer.not_after();
     builder.set_not_before(if earliest.compare(&start)?.is_gt() {
         earliest
     } else {

@@ -252,7 +252,8 @@ pub fn usage_fault(certificate: &X509Ref, side: Side) -> Result<Option<&'static 
             Side::Node => X509PurposeId::SSL_CLIENT,
         })?;
         store.set_param(&rules)?;
-        let (store, chain) = (store.build(), Stack::new()?);
+        let store = store.build();
+        let chain = Stack::new()?;
         let mut context = X509StoreContext::new()?;
         context.init(&store, certificate, &chain, |context| {
             let _ = context.verify_cert()?;

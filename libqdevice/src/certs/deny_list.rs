@@ -33,8 +33,10 @@ impl DenyList {
     #[must_use]
     pub fn parse(text: Vec<u8>) -> Self {
         let text = from_utf16(&text).unwrap_or(text);
-        let (mut invalid, mut damaged) = (Vec::new(), None);
-        let (mut twins, mut originals) = (BTreeSet::new(), BTreeSet::new());
+        let mut invalid = Vec::new();
+        let mut damaged = None;
+        let mut twins = BTreeSet::new();
+        let mut originals = BTreeSet::new();
         // Comments may have any encoding.
         let lines = String::from_utf8_lossy(&text).replace("\r\n", "\n");
         for (index, line) in lines.split(['\n', '\r']).enumerate() {

@@ -108,7 +108,8 @@ fn only_credential(
     database: &Database,
     stored: &[(Stored, Trust)],
 ) -> Result<Option<Vec<X509>>, CertError> {
-    let (mut nicknames, mut certificates) = (BTreeSet::new(), Vec::new());
+    let mut nicknames = BTreeSet::new();
+    let mut certificates = Vec::new();
     for (one, trust) in stored {
         let Stored {
             nickname,

@@ -60,7 +60,8 @@ impl JoinToken {
         let text = without_marks(text);
         let mut fault = StoredFault::Damaged("a character is wrong or missing".to_owned());
         for (slash, _) in text.match_indices('/') {
-            let (host, code) = (&text[..slash], &text[slash + 1..]);
+            let host = &text[..slash];
+            let code = &text[slash + 1..];
             // The code of another version may have another length.
             let length = code.chars().take_while(|c| c.is_alphanumeric()).count();
             let codes = [CODE_LETTERS, length].map(|letters| decode(code, letters));
@@ -82,7 +83,8 @@ impl JoinToken {
     fn of_bytes(host: &str, code: &[u8]) -> Option<Self> {
         let code: &[u8; CODE_LEN] = code.try_into().ok()?;
         let (host, port) = find_host(host)?;
-        let (mut authority, mut secret) = ([0; 16], Zeroizing::new([0; 16]));
+        let mut authority = [0; 16];
+        let mut secret = Zeroizing::new([0; 16]);
         authority.copy_from_slice(&code[1..17]);
         secret.copy_from_slice(&code[17..33]);
         Some(Self {

@@ -84,7 +84,8 @@ impl LockedDir {
         let before = self.file_states(files)?;
         let [certificates, keys] =
             [files[0], files[1]].map(|file| FileOwner::of(&self.dir.join(file)));
-        let (certificates, keys) = (certificates?, keys?);
+        let certificates = certificates?;
+        let keys = keys?;
         let staging = self.stage()?;
         for (file, _) in &before {
             staging.copy(file)?;
@@ -266,7 +267,8 @@ impl FileOwner {
     /// Otherwise only the group is changed, if possible.
     pub fn give(self, file: &File) -> io::Result<()> {
         if let Some((user, group)) = self.owner {
-            let (user, group) = (Some(Uid::from_raw(user)), Some(Gid::from_raw(group)));
+            let user = Some(Uid::from_raw(user));
+            let group = Some(Gid::from_raw(group));
             match fchown(file, user, group) {
                 Err(Errno::PERM | Errno::INVAL) => {
                     let _kept = fchown(file, None, group);

@@ -39,7 +39,8 @@ pub fn renewal_command(role: Role, side: Side, cluster: &str) -> String {
 /// certificates.
 #[must_use]
 pub fn enrol_command(cluster: &str, server: &str) -> String {
-    let (cluster, server) = (shell_word(cluster), shell_word(server));
+    let cluster = shell_word(cluster);
+    let server = shell_word(server);
     format!("corosync-qdevice-net-certutil -Q --replace -n {cluster} {server} NODE...")
 }
 
@@ -62,7 +63,8 @@ pub fn with_database(text: &str, side: Side, dir: &Path) -> String {
     if dir == side.default_dir() {
         return text.to_owned();
     }
-    let (program, dir) = (side.program(), shell_word(&dir.to_string_lossy()));
+    let program = side.program();
+    let dir = shell_word(&dir.to_string_lossy());
     text.replace(
         &format!("{program} -"),
         &format!("{program} --database {dir} -"),

@@ -60,7 +60,8 @@ impl CorosyncConf {
             return;
         }
         let votes = self.votes();
-        let (of_nodes, of_device) = (votes.node_votes(), votes.device_votes());
+        let of_nodes = votes.node_votes();
+        let of_device = votes.device_votes();
         // The administrator may expect further votes. They stay, unless they would keep all nodes together from quorum.
         let keeps_more = |expected| (of_nodes + 1..of_nodes * 2).contains(&expected);
         match self.number(EXPECTED).map(u64::from) {
@@ -116,7 +117,8 @@ impl CorosyncConf {
             keys.map(|key| (key.name, String::from_utf8_lossy(key.value).into_owned()))
                 .collect()
         };
-        let (mut old, mut changes) = (values(self), BTreeMap::new());
+        let mut old = values(self);
+        let mut changes = BTreeMap::new();
         for (key, value) in values(new) {
             if old.remove(&key).as_ref() != Some(&value) {
                 changes.insert(key, Some(value));

@@ -250,7 +250,8 @@ impl CorosyncConf {
                 }
             }
             _ if wanted != device => {
-                let (votes, needed) = (device?, wanted?);
+                let votes = device?;
+                let needed = wanted?;
                 (
                     line_of(DEVICE_VOTES),
                     Problem::VotesWithLms { votes, needed },

@@ -53,8 +53,10 @@ impl DeviceEventBuilder {
     pub fn note(&mut self, notice: &Notice, out: &mut Vec<Event>) {
         match notice {
             Notice::Connected { host, port } => {
-                (self.is_connected, self.reported_unavailable) = (true, false);
-                let (host, port) = (host.clone(), *port);
+                self.is_connected = true;
+                self.reported_unavailable = false;
+                let host = host.clone();
+                let port = *port;
                 out.push(EventKind::ServerConnected { host, port }.into());
             }
             Notice::ConnectFailed(fault) => {

@@ -30,12 +30,14 @@ pub fn server_events(notice: &Notice) -> Vec<Event> {
             protection,
             is_first,
         } => {
-            let (algorithm, tie_breaker) = (*algorithm, *tie_breaker);
+            let algorithm = *algorithm;
+            let tie_breaker = *tie_breaker;
             let cluster = EventKind::ClusterAppeared {
                 algorithm,
                 tie_breaker,
             };
-            let (address, protection) = (client.address.clone(), *protection);
+            let address = client.address.clone();
+            let protection = *protection;
             let node = EventKind::NodeConnected {
                 address,
                 protection,
@@ -76,7 +78,8 @@ pub fn server_events(notice: &Notice) -> Vec<Event> {
             cluster,
             host,
         } => {
-            let (host, address) = (host.clone(), address.clone());
+            let host = host.clone();
+            let address = address.clone();
             vec![Event {
                 cluster: Some(cluster.clone()),
                 ..EventKind::NodeEnrolled { host, address }.into()

@@ -88,7 +88,8 @@ impl State {
             simulation.split(&parts, devices);
             simulation
         };
-        let (simulation, other) = (simulate(&devices), simulate(&elsewhere));
+        let simulation = simulate(&devices);
+        let other = simulate(&elsewhere);
         Self {
             parts,
             devices,

@@ -107,7 +107,8 @@ fn start(program: &str) -> io::Result<Child> {
 
 /// Returns whether corosync accepts the file, and its messages.
 fn answer(mut child: Child, conf: &[u8]) -> io::Result<(bool, String)> {
-    let (stdin, stderr) = (child.stdin.take(), child.stderr.take());
+    let stdin = child.stdin.take();
+    let stderr = child.stderr.take();
     let (sender, messages) = mpsc::channel();
     thread::spawn(move || {
         let mut log = Vec::new();

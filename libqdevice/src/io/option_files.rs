@@ -106,7 +106,8 @@ const fn is_line_end(byte: u8) -> bool {
 /// Splits a value as `$VARIABLE` in `ExecStart=` does: at whitespace, with quotes and backslashes.
 pub fn words(value: &[u8]) -> Vec<OsString> {
     let mut words = Vec::new();
-    let (mut word, mut quote) = (None::<Vec<u8>>, None);
+    let mut word = None::<Vec<u8>>;
+    let mut quote = None;
     let mut bytes = value.iter().copied();
     while let Some(byte) = bytes.next() {
         if quote.is_none() && byte.is_ascii_whitespace() {

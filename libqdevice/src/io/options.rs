@@ -109,11 +109,14 @@ pub fn parse_with_operands(
     args: impl IntoIterator<Item = OsString>,
 ) -> (Vec<Result<Given, BadOption>>, Vec<OsString>) {
     let mut args = args.into_iter().skip(1).peekable();
-    let (mut given, mut operands) = (Vec::new(), Vec::new());
-    let (mut accepts_letters, mut accepts_words) = (true, true);
+    let mut given = Vec::new();
+    let mut operands = Vec::new();
+    let mut accepts_letters = true;
+    let mut accepts_words = true;
     while let Some(arg) = args.next() {
         if arg == "--" && accepts_letters {
-            (accepts_letters, accepts_words) = (false, false);
+            accepts_letters = false;
+            accepts_words = false;
             continue;
         }
         let arg = with_plain_dashes(program, arg);

@@ -39,7 +39,9 @@ pub enum QdeviceJson {
 impl QnetdJson {
     pub(super) fn parse(words: &mut Words<'_>) -> Result<Self, RequestError> {
         let subject = words.next_word();
-        let (mut cluster, mut split, mut without) = (None, None, Vec::new());
+        let mut cluster = None;
+        let mut split = None;
+        let mut without = Vec::new();
         loop {
             let word = words.next_word();
             match word.as_slice() {

@@ -50,7 +50,8 @@ impl QnetdRequest {
 
 /// Parses the options of a list request: verbosity and cluster.
 fn list_options(mut words: Words<'_>) -> (Verbosity, Option<ClusterName>) {
-    let (mut verbosity, mut cluster) = (Verbosity::Brief, None);
+    let mut verbosity = Verbosity::Brief;
+    let mut cluster = None;
     loop {
         let word = words.next_word();
         if word.eq_ignore_ascii_case(b"verbose") {

@@ -140,7 +140,8 @@ impl Records {
     ///
     /// `None` if the feed is closed.
     pub async fn batch(&mut self) -> Option<(Vec<Arc<Record>>, u64)> {
-        let (mut records, mut missed) = (Vec::new(), 0);
+        let mut records = Vec::new();
+        let mut missed = 0;
         let mut next = self.next().await?;
         loop {
             match next {

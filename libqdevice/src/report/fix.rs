@@ -100,7 +100,8 @@ fn token_command(words: &[String]) -> String {
 impl Step {
     /// Brings back nodes that are down or cut off.
     pub fn start_or_repair(names: &NodeNames, absent: &[NodeId]) -> Self {
-        let (nodes, whose) = (nodes(names, absent), verb(absent, "its", "their"));
+        let nodes = nodes(names, absent);
+        let whose = verb(absent, "its", "their");
         Self::StartNodes(format!("{nodes}, or repair {whose} network"))
     }
 }

@@ -48,7 +48,8 @@ impl Bench {
 
     /// Handles an event. Returns the log notices.
     pub(super) fn notices(&mut self, event: Event) -> Vec<Notice> {
-        let (now, mut out) = (Time::from_millis(self.now), Vec::new());
+        let now = Time::from_millis(self.now);
+        let mut out = Vec::new();
         self.server.handle(now, event, &mut out);
         let notice = |action| {
             let Action::Tell(notice) = action else {

@@ -279,10 +279,8 @@ impl Value for Coefficient {
 
 impl fmt::Display for Coefficient {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (whole, fraction) = (
-            self.billionths / 1_000_000_000,
-            self.billionths % 1_000_000_000,
-        );
+        let whole = self.billionths / 1_000_000_000;
+        let fraction = self.billionths % 1_000_000_000;
         let text = format!("{whole}.{fraction:09}");
         f.write_str(text.trim_end_matches('0').trim_end_matches('.'))
     }

@@ -94,7 +94,8 @@ impl Acceptor {
                     let store = store_of(&current).map_err(internal)?;
                     ssl.set_verify_cert_store(store).map_err(internal)?;
                 }
-                let (check, denied) = (check.clone(), Arc::clone(&self.denied));
+                let check = check.clone();
+                let denied = Arc::clone(&self.denied);
                 let mode = SslVerifyMode::PEER | SslVerifyMode::FAIL_IF_NO_PEER_CERT;
                 ssl.set_verify_callback(mode, move |passed, store| {
                     check.on_check(passed, store, Dates::Required, |leaf, issuer| {

@@ -211,7 +211,8 @@ async fn marked_ca_needs_no_extensions_if_it_is_ours() {
 #[tokio::test]
 async fn nickname_replaces_only_missing_trust_flags() {
     let root = authority(AUTHORITY_NICKNAME).self_signed();
-    let (other, node) = (authority("other").self_signed(), plain("c").below(&root));
+    let other = authority("other").self_signed();
+    let node = plain("c").below(&root);
     for (trust, source, expected) in [
         (Trust::Unstated, AnchorSource::Nickname, ADMITTED),
         (Trust::Anchor, AnchorSource::Trust, UNKNOWN),
@@ -225,10 +226,8 @@ async fn nickname_replaces_only_missing_trust_flags() {
 
 #[tokio::test]
 async fn stored_intermediate_must_lead_to_a_trusted_ca() {
-    let (root, other) = (
-        authority("root").self_signed(),
-        authority("other").self_signed(),
-    );
+    let root = authority("root").self_signed();
+    let other = authority("other").self_signed();
     for (issuer, expected) in [(&root, ADMITTED), (&other, UNKNOWN)] {
         let sub = authority("sub").below(issuer);
         let arbiter = Arbiter::new(&[
@@ -245,7 +244,8 @@ async fn valid_intermediate_replaces_outdated_one() {
     let root = authority("root").self_signed();
     let valid = authority("sub").below(&root);
     let lower = authority("lower").below(&valid);
-    let (node, node_of_lower) = (plain("c").below(&valid), plain("c").below(&lower));
+    let node = plain("c").below(&valid);
+    let node_of_lower = plain("c").below(&lower);
     for validity in [-9 * DAY..-DAY, 2 * DAY..9 * DAY] {
         let outdated = authority("sub").with_key(&valid.key).valid(validity);
         let outdated = outdated.below(&root);
@@ -307,10 +307,12 @@ fn with_signature(original: &Credential, signature: &[u8]) -> Credential {
 
 fn twin_of(original: &Credential, curve: Nid) -> Credential {
     let signature = EcdsaSig::from_der(original.certificate.signature().as_slice()).unwrap();
-    let (group, mut order) = (EcGroup::from_curve_name(curve), BigNum::new().unwrap());
+    let group = EcGroup::from_curve_name(curve);
+    let mut order = BigNum::new().unwrap();
     let mut context = BigNumContext::new().unwrap();
     group.unwrap().order(&mut order, &mut context).unwrap();
-    let (r, s) = (signature.r().to_owned().unwrap(), &order - signature.s());
+    let r = signature.r().to_owned().unwrap();
+    let s = &order - signature.s();
     let other = EcdsaSig::from_private_components(r, s).unwrap();
     with_signature(original, &other.to_der().unwrap())
 }
@@ -339,7 +341,8 @@ async fn revocation_holds_under_every_curve() {
                 ..plain("c")
             }
             .below(&sub);
-            let (twin, other) = (twin_of(&node, curve), plain("c").below(&sub));
+            let twin = twin_of(&node, curve);
+            let other = plain("c").below(&sub);
             let mut arbiter = Arbiter::new(&[(&root, Trust::Anchor)]);
             assert_says(&arbiter.judge(&twin, &[&sub]).await, ADMITTED);
             arbiter.deny(&node, "lost");

@@ -197,7 +197,8 @@ impl<T: Send + 'static> Follower<T> {
     /// Warns of certificates that expire soon. Returns when to warn again.
     fn warn_of_expiry(&self) -> Instant {
         for ending in self.lifetimes.iter().filter_map(Lifetime::ending) {
-            let (subject, not_after) = (ending.subject, ending.not_after);
+            let subject = ending.subject;
+            let not_after = ending.not_after;
             let event = Event {
                 text: Some(with_database(&ending.text, self.side, &self.dir)),
                 ..EventKind::CertificateExpiring { subject, not_after }.into()

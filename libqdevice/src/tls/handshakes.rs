@@ -156,7 +156,8 @@ async fn requires_certificate_only_if_configured() {
 
 #[tokio::test]
 async fn rejects_invalid_client_certificates() {
-    let (ours, other) = (authority(), authority());
+    let ours = authority();
+    let other = authority();
     let acceptor = acceptor(&ours, &server(&ours, PRESENT));
     for (own, expected) in [
         (
@@ -193,10 +194,8 @@ async fn client_learns_why_it_was_rejected() {
 #[tokio::test]
 async fn rejects_only_the_revoked_certificate() {
     let authority = authority();
-    let (old, new) = (
-        cluster(&authority, "demo", PRESENT),
-        cluster(&authority, "demo", PRESENT),
-    );
+    let old = cluster(&authority, "demo", PRESENT);
+    let new = cluster(&authority, "demo", PRESENT);
     let mut list = DenyList::default();
     list.add(fingerprint(&old.certificate).unwrap(), "demo");
     let own = server(&authority, PRESENT);
@@ -210,7 +209,8 @@ async fn rejects_only_the_revoked_certificate() {
 
 #[tokio::test]
 async fn accepts_only_wrong_dates_of_server_certificate() {
-    let (ours, other) = (authority(), authority());
+    let ours = authority();
+    let other = authority();
     let own = cluster(&ours, "demo", PRESENT);
     let node = connector(&ours, Some(&own));
     let anchors = anchors(&ours);
@@ -267,7 +267,8 @@ async fn accepts_server_certificate_from_the_future() {
     let key = generate_key(KeyKind::P256).unwrap();
     let authority = Authority::new(key, moment(FUTURE)).unwrap();
     let own = server(&authority, FUTURE);
-    let (anchors, list) = (anchors(&authority), DenyList::default());
+    let anchors = anchors(&authority);
+    let list = DenyList::default();
     let open = Acceptor::new(&own, &anchors, list, ClientCertificate::NotAsked).unwrap();
     let (_, connected) = handshake(&open, &connector(&authority, None)).await;
     let early = connected.unwrap().1.unwrap();

@@ -129,7 +129,8 @@ impl PeerCheck {
         } else if passed && is_issuer {
             None
         } else if passed {
-            let (own, issuer) = (certificate?, store.chain().and_then(|chain| chain.get(1)));
+            let own = certificate?;
+            let issuer = store.chain().and_then(|chain| chain.get(1));
             if issuer.is_some_and(|issuer| has_irregular_signature(own, issuer)) {
                 Some(Why::Other("its signature has the wrong length"))
             } else {

@@ -170,7 +170,8 @@ impl AsyncRead for PrefixedStream {
         buffer.put_slice(&left[..taken]);
         this.at += taken;
         if this.at == this.start.len() {
-            (this.start, this.at) = (Vec::new(), 0);
+            this.start = Vec::new();
+            this.at = 0;
         }
         Poll::Ready(Ok(()))
     }

@@ -152,7 +152,8 @@ fn take_skipped(left: &mut u64, why: Malformed, unread: &mut &[u8]) -> Option<Ma
 /// message of unknown type is reported as unknown.
 fn read_header(header: [u8; HEADER_LEN], limit: usize) -> Part {
     let [t0, t1, length @ ..] = header;
-    let (number, length) = (u16::from_be_bytes([t0, t1]), u32::from_be_bytes(length));
+    let number = u16::from_be_bytes([t0, t1]);
+    let length = u32::from_be_bytes(length);
     let skipped = |why| Part::Skipped {
         left: length.into(),
         why,

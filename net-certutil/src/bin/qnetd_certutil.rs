@@ -6,7 +6,8 @@ use std::process::ExitCode;
 
 fn main() -> ExitCode {
     let mut args = std::env::args_os();
-    let (mut out, mut err) = (stdout(), stderr());
+    let mut out = stdout();
+    let mut err = stderr();
     let mut env = Env::real(args.next(), &mut out, &mut err);
     qnetd_certutil(&mut env, &args.collect::<Vec<_>>()).into()
 }

@@ -159,7 +159,8 @@ impl Change {
             self.print_for_proxmox(env);
             return Ok(());
         }
-        let (report, file) = (self.call_tool(&[], None)?, self.file.display());
+        let report = self.call_tool(&[], None)?;
+        let file = self.file.display();
         let kept = report.details.old_file;
         let names_copy = |note: &String| kept.as_ref().is_some_and(|kept| note.contains(kept));
         for note in &report.notes {

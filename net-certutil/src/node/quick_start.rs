@@ -124,7 +124,8 @@ impl QuickStart {
         let authority = self.server_db.join("qnetd-cacert.crt");
         self.remote
             .copy((&self.server, &authority), (node, &file))?;
-        let (program, file) = (&self.program, path(&file));
+        let program = &self.program;
+        let file = path(&file);
         let line = match self.existing {
             Existing::Keep => format!("{program} -i -c {file}"),
             Existing::Replace => format!("{program} -i --replace -c {file}"),
@@ -215,7 +216,8 @@ enum Output {
 impl Remote {
     /// Creates the commands for remote shell and copy. Each may have arguments, such as `ssh -p 22`.
     fn new(shell: &OsStr, copy: &OsStr) -> Result<Self, Failure> {
-        let (shell, copy) = (words(shell), words(copy));
+        let shell = words(shell);
+        let copy = words(copy);
         if shell.is_empty() || copy.is_empty() {
             return Err(Failure::usage("The remote shell or copy command is empty."));
         }

@@ -37,7 +37,8 @@ pub(crate) fn run(
     }
     database::request(env, &name, kind)?;
     let fingerprint = fingerprint(&old)?;
-    let (program, word) = (&env.program, shell_word(name.as_str()));
+    let program = &env.program;
+    let word = shell_word(name.as_str());
     let file = shell_word(&format!("cluster-{name}.crt"));
     let lines = format!(
         "\n\

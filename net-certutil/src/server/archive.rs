@@ -74,7 +74,8 @@ fn decompress(bytes: Vec<u8>) -> Result<Vec<u8>, Failure> {
         .stdout(Stdio::piped())
         .stderr(Stdio::null());
     let mut child = command.spawn().map_err(failed)?;
-    let (input, output) = (child.stdin.take(), child.stdout.take());
+    let input = child.stdin.take();
+    let output = child.stdout.take();
     let plain = thread::scope(|scope| {
         // If the program stops reading, its exit status tells.
         scope.spawn(|| input.map(|mut input| input.write_all(&bytes)));
@@ -115,7 +116,8 @@ fn check_is_backup(files: &Files) -> Result<(), Failure> {
 /// Returns the archive with these files.
 pub(crate) fn write(files: &Files) -> io::Result<Vec<u8>> {
     let mut archive = tar::Builder::new(Vec::new());
-    let (path, sums) = (PathBuf::from(CHECKSUMS), checksums(files).into_bytes());
+    let path = PathBuf::from(CHECKSUMS);
+    let sums = checksums(files).into_bytes();
     for (path, bytes) in [(&path, &sums)].into_iter().chain(files) {
         let mut header = tar::Header::new_gnu();
         header.set_size(bytes.len() as u64);
@@ -153,7 +155,8 @@ pub(crate) fn incomplete() -> Failure {
 
 /// Returns the regular files. `None` if the archive is invalid or cut off.
 fn regular_files(archive: &[u8]) -> Option<Files> {
-    let (mut files, mut end) = (Files::new(), 0);
+    let mut files = Files::new();
+    let mut end = 0;
     for entry in tar::Archive::new(archive).entries().ok()? {
         let mut entry = entry.ok()?;
         end = entry.raw_file_position().checked_add(entry.size())?;

@@ -64,7 +64,8 @@ pub(super) fn control(action: &str) -> String {
 /// Fails if an operation would report success, although it has missed the database of the daemon or locks its nodes out.
 pub(crate) fn check_database(env: &Env<'_>, operation: &ServerOperation) -> Result<(), Failure> {
     if matches!(operation, ServerOperation::Init(_)) {
-        let (daemon, dir) = (Daemon::find(), env.database(Side::Server));
+        let daemon = Daemon::find();
+        let dir = env.database(Side::Server);
         if daemon.uses(&dir) && Database::files(&dir).is_none() {
             check_no_certified_nodes(daemon.source())?;
         }
@@ -88,13 +89,15 @@ pub(crate) fn check_database(env: &Env<'_>, operation: &ServerOperation) -> Resu
     if !concerns_daemon {
         return Ok(());
     }
-    let (daemon, dir) = (Daemon::find(), env.database(Side::Server));
+    let daemon = Daemon::find();
+    let dir = env.database(Side::Server);
     let stops_daemon =
         matches!(operation, ServerOperation::Move(_)) && daemon.source().process().is_some();
     if daemon.uses(&dir) || env.database.is_some() && !stops_daemon {
         return Ok(());
     }
-    let (used, dir) = (daemon.database.to_string_lossy(), dir.display());
+    let used = daemon.database.to_string_lossy();
+    let dir = dir.display();
     let reason =
         format!("{NAME} uses the database in {used}, not the one in {dir}. Nothing was changed");
     Err(Problem::by_hand(reason, format!("use --database {}", shell_word(&used))).into())

@@ -48,7 +48,8 @@ pub(crate) fn token(
 }
 
 fn print_token(env: &mut Env<'_>, purpose: Purpose, request: &TokenRequest, issued: &Issued) {
-    let (cluster, uses) = (request.cluster.as_str(), request.uses);
+    let cluster = request.cluster.as_str();
+    let uses = request.uses;
     let Issued {
         token,
         address,

@@ -98,7 +98,8 @@ fn add_revocations(of_backup: &DenyList, database: &LockedDir) -> Result<usize, 
 
 /// Adds the certificates that were signed elsewhere, so that they can be revoked by name.
 fn add_certificates(backup: &Path, database: &LockedDir) -> Result<usize, Failure> {
-    let (now, owner) = (Utc::now(), owner_of(database.dir()));
+    let now = Utc::now();
+    let owner = owner_of(database.dir());
     let known = from_files(database.dir(), now)?;
     let mut new = from_files(backup, now)?;
     new.retain(|entry| known.iter().all(|one| one.fingerprint != entry.fingerprint));

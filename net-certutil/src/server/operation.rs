@@ -83,10 +83,8 @@ fn check_misplaced(name: &str, options: &Options) -> Result<(), Failure> {
     check("--json", &with_json, "--list, --check and --token")?;
     check("--add", &["--token"], "--token")?;
     let makes_token = name == "--token" || name == "--renew" && options.has("-n");
-    let (lifetime, nodes) = (
-        options.parsed("--ttl", ttl)?,
-        options.parsed("--uses", uses)?,
-    );
+    let lifetime = options.parsed("--ttl", ttl)?;
+    let nodes = options.parsed("--uses", uses)?;
     for (option, is_set) in [
         ("--host", options.has("--host")),
         ("--ttl", lifetime.is_some_and(|it| it != DEFAULT_TTL)),

@@ -35,7 +35,8 @@ fn report(cluster: &str) -> Option<ClusterReport> {
     let daemon = ipc_client::connect(Path::new(&socket)).ok()?;
     daemon.set_read_timeout(Some(TIMEOUT)).ok()?;
     let request = QnetdJson::List(Some(ClusterName::new(cluster.as_bytes())));
-    let (line, mut reply) = (request.line(LINE_MAX).ok()?, Vec::new());
+    let line = request.line(LINE_MAX).ok()?;
+    let mut reply = Vec::new();
     ipc_client::ask(daemon, &line, &mut reply, &mut io::sink()).ok()?;
     let list: ClusterList = serde_json::from_slice(&reply).ok()?;
     list.clusters.into_iter().next()

@@ -138,7 +138,8 @@ fn check_readable(dir: &Path, daemon_user: Option<u32>) -> Result<(), Failure> {
         path.metadata()
             .map_err(|error| CertError::file(path, error))
     };
-    let (of_file, of_dir) = (metadata(&dir.join(OpenTokens::FILE))?, metadata(&joined)?);
+    let of_file = metadata(&dir.join(OpenTokens::FILE))?;
+    let of_dir = metadata(&joined)?;
     if of_file.uid() == user && (of_dir.uid() == user || of_dir.mode() & 0o020 != 0) {
         return Ok(());
     }

@@ -155,7 +155,8 @@ fn check_single(last: &Given, others: &[&Given]) -> Result<(), Failure> {
         other.long != last.long && !reads && !(is_part(other) && is_part(last))
     };
     others.iter().find(is_second).map_or(Ok(()), |other| {
-        let (first, second) = (other.name(), last.name());
+        let first = other.name();
+        let second = last.name();
         Err(Failure::usage(format!(
             "{first} and {second} cannot be used together. Run one after the other"
         )))

@@ -41,7 +41,8 @@ impl<'a> Env<'a> {
         dir: &Path,
         operation: impl FnOnce(&mut Env<'_>) -> T,
     ) -> (T, Vec<String>) {
-        let (mut out, mut err) = (Vec::new(), Vec::new());
+        let mut out = Vec::new();
+        let mut err = Vec::new();
         let mut env = Env::real(Some(side.program().into()), &mut out, &mut err);
         if env.database(side) != dir {
             env.database = Some((side, dir.to_owned()));
@@ -72,7 +73,8 @@ impl<'a> Env<'a> {
 
     /// Like [`Env::existing_database`], but with the error of the original scripts.
     pub(crate) fn database_of_script(&self, side: Side) -> Result<PathBuf, Failure> {
-        let (dir, program) = (self.database(side), &self.program);
+        let dir = self.database(side);
+        let program = &self.program;
         let text = format!("Certificate database doesn't exists. Use {program} -i to create it");
         Database::files(&dir).ok_or(Failure::failed(text))?;
         Ok(dir)

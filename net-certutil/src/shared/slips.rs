@@ -13,7 +13,8 @@ pub(super) fn check_slips(
 ) -> Result<(), Failure> {
     let operation = operation.name();
     for (position, option) in given.iter().enumerate() {
-        let (name, value) = (option.name(), option.value.to_string_lossy());
+        let name = option.name();
+        let value = option.value.to_string_lossy();
         let is_one_of = |names: &[&str]| names.contains(&name.as_str());
         let slip = if takes_value(program, option) && value.trim().is_empty() {
             // As from a shell variable that is not set. Without its value, an option would select everything.

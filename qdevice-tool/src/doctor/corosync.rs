@@ -71,7 +71,8 @@ pub(super) fn check_members(situation: &Situation) -> Option<Finding> {
     let (older, low) = versions.iter().min_by_key(|(_, version)| **version)?;
     let (newer, high) = versions.iter().max_by_key(|(_, version)| **version)?;
     let names = situation.names();
-    let (older, newer) = (names.phrase(*older), names.phrase(*newer));
+    let older = names.phrase(*older);
+    let newer = names.phrase(*newer);
     (low < high).then(|| {
         Finding::warning(
             Code::ConfOutdated,

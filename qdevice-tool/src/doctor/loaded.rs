@@ -106,7 +106,8 @@ fn check_keys(conf: &CorosyncConf, corosync: &Corosync) -> Option<Finding> {
 }
 
 fn not_loaded(name: &str, wanted: &str, loaded: &str, remedy: Fix) -> Finding {
-    let (wanted, loaded) = (wanted.escape_debug(), loaded.escape_debug());
+    let wanted = wanted.escape_debug();
+    let loaded = loaded.escape_debug();
     let text =
         format!("corosync.conf sets {name} to {wanted}, but corosync is running with {loaded}");
     Finding::error(Code::ConfNotLoaded, text, remedy)
@@ -200,7 +201,8 @@ fn check_votes(
         }
         Some(_) | None => {}
     }
-    let (running, wanted) = (view.device_votes, votes.device_votes());
+    let running = view.device_votes;
+    let wanted = votes.device_votes();
     if u64::from(running) != wanted {
         differences.push(format!("{running} device votes instead of {wanted}"));
     }

@@ -45,7 +45,8 @@ impl Situation {
             is_quorum_shown: false,
         };
         situation.machine.last_versions = last_versions(&situation);
-        let (copy, path) = (situation.clone(), socket.to_owned());
+        let copy = situation.clone();
+        let path = socket.to_owned();
         let file_tests = ask("the hook and heuristics files", move || {
             test_files(&copy, &path)
         });
@@ -237,7 +238,8 @@ fn last_versions(situation: &Situation) -> BTreeMap<NodeId, u64> {
 }
 
 fn test_files(situation: &Situation, socket: &Path) -> Vec<Finding> {
-    let (settings, edit) = (&situation.site.daemon.settings, situation.edit());
+    let settings = &situation.site.daemon.settings;
+    let edit = situation.edit();
     let mut findings = Vec::new();
     if let Some(Ok(config)) = situation.config() {
         let last_run = situation.heuristics.as_ref();

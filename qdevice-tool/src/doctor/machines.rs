@@ -12,7 +12,8 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 pub(super) fn check(situation: &Situation, config: &ClientConfig) -> Vec<Finding> {
-    let (names, on_nodes) = (situation.names(), arbiters_on_nodes(situation));
+    let names = situation.names();
+    let on_nodes = arbiters_on_nodes(situation);
     let mut findings = Vec::new();
     let servers = config.each_server();
     for (index, server) in servers.iter().enumerate() {
@@ -71,7 +72,8 @@ pub(super) fn arbiters_lost_with_nodes(situation: &Situation) -> BTreeMap<String
 
 /// Returns the other node that is the gateway for all usable addresses of an arbiter.
 fn gateway_node(situation: &Situation, server: &ClientConfig) -> Option<NodeId> {
-    let (own, hosts) = (situation.view()?.node, situation.node_hosts());
+    let own = situation.view()?.node;
+    let hosts = situation.node_hosts();
     let node_at = |hop: &FirstHop| {
         let FirstHop::Gateway(gateway) = hop else {
             return None;

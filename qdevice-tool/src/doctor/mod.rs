@@ -313,7 +313,8 @@ fn check_device(
     let is_untested =
         situation.late.is_some() && situation.machine.corosync_test != TestResult::Accepted;
     if worst(&findings).max(syntax) != Severity::Error && !is_untested {
-        let (name, server) = (&config.cluster_name, with_port(&config.host, config.port));
+        let name = &config.cluster_name;
+        let server = with_port(&config.host, config.port);
         let text = format!("{CONF} is valid: cluster \"{name}\", arbiter {server}");
         findings.insert(0, Finding::ok(text));
     }

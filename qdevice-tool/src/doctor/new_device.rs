@@ -11,7 +11,8 @@ use libqdevice::report::fix::{Fix, Place, Step, by_hand};
 /// Says whether the cluster needs a device, and how to add one.
 pub(super) fn check(conf: &CorosyncConf) -> Finding {
     let votes = conf.votes();
-    let (nodes, all) = (votes.node_count(), votes.node_votes());
+    let nodes = votes.node_count();
+    let all = votes.node_votes();
     if nodes == 1 {
         return Finding::warning(
             Code::NoRedundancy,
@@ -62,7 +63,8 @@ pub(super) fn check(conf: &CorosyncConf) -> Finding {
 /// Finds settings with which two partitions of a cluster without a device can be quorate.
 pub(super) fn check_votes(conf: &CorosyncConf, edit: Edit) -> Option<Finding> {
     let votes = conf.votes();
-    let (nodes, all) = (votes.node_count(), votes.node_votes());
+    let nodes = votes.node_count();
+    let all = votes.node_votes();
     let (cause, change) = if conf.is_set(TWO_NODE) {
         if nodes <= 2 {
             return None;

@@ -43,7 +43,8 @@ pub(crate) fn without_report(
 
 /// Describes a partition without quorum.
 pub(crate) fn no_quorum(code: Code, view: &QuorumView, cause: &str, remedy: Fix) -> Finding {
-    let (has, needs) = (view.total_votes, view.quorum);
+    let has = view.total_votes;
+    let needs = view.quorum;
     let text = format!("This partition has {has} of the {needs} votes it needs, and {cause}");
     Finding::error(code, text, remedy)
 }

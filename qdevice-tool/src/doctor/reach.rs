@@ -34,7 +34,8 @@ pub(super) fn test(
         }));
     }
     let mut certificates = certificates(config, daemon, edit, check);
-    let (mut addresses, mut findings) = (Addresses::new(), Vec::new());
+    let mut addresses = Addresses::new();
+    let mut findings = Vec::new();
     for (found, finding) in questions.into_iter().filter_map(|one| one.answer().ok()) {
         addresses.extend(found);
         findings.push(finding);
@@ -216,7 +217,8 @@ fn certificates(
                 .or("If the arbiter runs the C version, update it first"),
         )];
     }
-    let (database, files) = (&daemon.settings.net_nss_db_dir, daemon.certificates());
+    let database = &daemon.settings.net_nss_db_dir;
+    let files = daemon.certificates();
     // The late sources have a finding of their own.
     let checked = ask(database, move || check(&files)).answer();
     let mut findings = of_certificate_check(checked.unwrap_or_default(), database);

@@ -24,7 +24,8 @@ pub(super) fn split(situation: &Situation, part: &[NodeId]) -> Option<Prediction
 }
 
 fn predict(situation: &Situation, part: Option<&[NodeId]>) -> Option<Forecast> {
-    let (report, view) = (situation.report_of_listed_nodes()?, situation.view()?);
+    let report = situation.report_of_listed_nodes()?;
+    let view = situation.view()?;
     let view = &without_stale_votes(&report, view);
     let site = forecast::Site {
         servers_on_nodes: arbiters_lost_with_nodes(situation),

@@ -121,7 +121,8 @@ fn for_replaced_arbiter(situation: &Situation) -> Option<String> {
     }
     let config = situation.config()?.ok()?;
     let cluster = shell_word(&config.cluster_name.to_text().0);
-    let (own, other) = (config.host.escape_debug(), situation.names().phrase(other));
+    let own = config.host.escape_debug();
+    let other = situation.names().phrase(other);
     Some(format!(
         "{other} has the vote, so run corosync-qdevice-tool status on {other} to see which arbiter it uses. If that is not \
          {own}, leave {own} off: run corosync-qnetd-tool token {cluster} --add on the arbiter of {other}, then run the printed \

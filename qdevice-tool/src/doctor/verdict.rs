@@ -364,13 +364,15 @@ fn lack_of_votes(
             by_hand(format!("run corosync-qdevice-tool doctor on {nodes}")),
         );
     }
-    let (votes, edit) = (conf.votes(), situation.edit());
+    let votes = conf.votes();
+    let edit = situation.edit();
     let of_device = if situation.has_device() {
         votes.device_votes()
     } else {
         0
     };
-    let (all, expected) = (votes.node_votes() + of_device, view.expected_votes);
+    let all = votes.node_votes() + of_device;
+    let expected = view.expected_votes;
     let too_many = format!("it expects {expected} votes, but has only {all}");
     let mut of_nodes = situation
         .nodes()

@@ -60,7 +60,8 @@ pub(crate) fn dry_run(site: &Site, step: &fix::Step) -> Result<Vec<String>> {
 
 /// Whether `join` without a token refuses while this number of arbiters does not answer.
 pub(crate) fn join_needs_arbiters(site: &Site, lost: usize) -> bool {
-    let (node, wish) = (site.node().ok().flatten(), Wish::Join(Join::default()));
+    let node = site.node().ok().flatten();
+    let wish = Wish::Join(Join::default());
     let asked = node.map_or(0, |node| arbiters_to_ask(node, &wish, None).len());
     lacks_majority(lost, asked)
 }
@@ -69,7 +70,8 @@ pub(crate) fn join_needs_arbiters(site: &Site, lost: usize) -> bool {
 ///
 /// `code` is that of the finding. Returns the reason to wait, with the preparation.
 pub(crate) fn obstacle(node: Node<'_>, fix: &Fix, code: Code) -> Option<Problem> {
-    let (by_hand, absent) = (fix.steps(), node.absent());
+    let by_hand = fix.steps();
+    let absent = node.absent();
     let without_nodes = || (!absent.is_empty()).then(|| wait_for(&node.conf.phrase(&absent), fix));
     if by_hand.contains(&fix::Step::StopCluster) {
         // After its start, corosync or the arbiter may wait for all nodes.

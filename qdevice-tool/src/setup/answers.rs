@@ -62,13 +62,15 @@ pub(super) fn ask(site: &Site, wish: &Wish, token: Option<&JoinToken>) -> Answer
         answers.arbiters.insert(arbiter, answer);
     }
     if wish.takes_over() && !node.absent().is_empty() {
-        let (earlier, new) = (earlier_lists(node), final_arbiters(node, wish));
+        let earlier = earlier_lists(node);
+        let new = final_arbiters(node, wish);
         answers.earlier = answering(&certificates, &config.cluster_name, &earlier, &new);
         // Before the enrolment, only the token shows that a reinstalled server has two addresses.
         if let (Some(token), Some(Enrolment::OtherAuthority)) = (token, answers.enrolment) {
             answers.earlier.retain(|one| {
                 let mut token = token.clone();
-                (token.host, token.port) = (one.host.clone(), one.port);
+                token.host = one.host.clone();
+                token.port = one.port;
                 terms_of(&token, cluster.as_deref()).is_none()
             });
         }
@@ -204,10 +206,8 @@ fn find_hosts(node: Node<'_>, wish: &Wish) -> BTreeMap<String, Host> {
         .text
         .text("totem.cluster_name")
         .unwrap_or_default();
-    let (cluster, certificates) = (
-        ClusterName::new(cluster.as_bytes()),
-        node.site.daemon.certificates(),
-    );
+    let cluster = ClusterName::new(cluster.as_bytes());
+    let certificates = node.site.daemon.certificates();
     // Every change of the arbiters depends on their programs, whichever command or editor has begun it.
     let present = node
         .present_device()

@@ -15,7 +15,8 @@ use tool_common::problem::Problem;
 
 /// Asks corosync whether it starts with the edited file. Returns a note if that stays open.
 pub(super) fn check(file: ConfFile, edits: &Edits) -> Result<Option<String>> {
-    let (path, old) = (file.path(), file.read()?);
+    let path = file.path();
+    let old = file.read()?;
     let new = edited(file, &old, edits)?;
     Ok(
         match corosync_conf::test_change(&old.bytes(), &new.bytes()) {

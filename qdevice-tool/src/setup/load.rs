@@ -65,7 +65,8 @@ pub(super) fn everywhere(votequorum: Votequorum) -> Result<()> {
         Err(error) if !error.to_string().contains("CS_ERR_INVALID_PARAM") => Err(error),
         Ok(_) | Err(_) => Ok(()),
     })?;
-    let (corosync, conf) = (look(votequorum)?, ConfFile::Own.read()?);
+    let corosync = look(votequorum)?;
+    let conf = ConfFile::Own.read()?;
     if corosync.has_loaded(&conf) && !corosync.has_refused_reload() {
         return Ok(());
     }

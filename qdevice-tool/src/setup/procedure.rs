@@ -68,7 +68,8 @@ impl Procedure<'_> {
         }
         let mut state = None;
         if plan.goal == Goal::Running {
-            let (wait, takes_over) = (self.wait(&before), self.wish.takes_over());
+            let wait = self.wait(&before);
+            let takes_over = self.wish.takes_over();
             self.change.wait_for("For the vote, or for the other nodes");
             let has_peers = before
                 .node()?

@@ -24,7 +24,8 @@ pub(super) fn report_vote(
     state: &State,
     change: &mut Change,
 ) -> Result<()> {
-    let (before, node) = (node_of(before)?, node_of(after)?);
+    let before = node_of(before)?;
+    let node = node_of(after)?;
     // The plan misses this if it has not reached the server under both names.
     let health = node.site.daemon.report().map(|it| judge(it, node.view()));
     if let Some(health) = health.filter(|health| health.state == HealthState::NamedTwice) {
@@ -51,7 +52,8 @@ pub(super) fn report_vote(
     };
     tell_state(change, word, awaited);
     let who = node.conf.phrase(awaited);
-    let (subject, is) = (sentence(&who), verb(awaited, "is", "are"));
+    let subject = sentence(&who);
+    let is = verb(awaited, "is", "are");
     let text = match state {
         State::Voting => voting_text(node),
         State::Joining(_) => format!(

@@ -222,10 +222,8 @@ fn moved_address(loaded: &Keys, file: &Keys) -> Option<(String, String)> {
     link_addresses(loaded).into_iter().find_map(|(link, old)| {
         let new = *of_file.get(&link).filter(|new| **new != old)?;
         let found = resolve([old.to_owned(), new.to_owned()].into());
-        let (of_old, of_new) = (
-            found.get(old)?.as_ref().ok()?,
-            found.get(new)?.as_ref().ok()?,
-        );
+        let of_old = found.get(old)?.as_ref().ok()?;
+        let of_new = found.get(new)?.as_ref().ok()?;
         let is_same = of_old.iter().any(|address| of_new.contains(address));
         (!is_same).then(|| (old.to_owned(), new.to_owned()))
     })

@@ -162,7 +162,9 @@ fn device(resource: Node<'_, '_>) -> Option<Device> {
 /// Returns [`Device::banned`] and [`Device::allowed`]. `None` if a constraint that may disable the device has an unusual shape.
 fn placement(resource: Node<'_, '_>) -> Option<(Vec<String>, Option<Vec<String>>)> {
     let root = resource.document().root();
-    let (mut banned, mut preferred, mut exclusive) = (Vec::new(), Vec::new(), Vec::new());
+    let mut banned = Vec::new();
+    let mut preferred = Vec::new();
+    let mut exclusive = Vec::new();
     for location in elements(root, "rsc_location").filter(|it| may_concern(*it, resource)) {
         let node = || node_of(location).map(str::to_owned);
         let is_certain = !location.has_attribute("rsc-pattern") && !location.has_attribute("role");

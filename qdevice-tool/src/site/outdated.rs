@@ -24,7 +24,8 @@ impl OldSetting {
 
 impl fmt::Display for OldSetting {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (used, wanted) = (self.used.escape_debug(), self.wanted.escape_debug());
+        let used = self.used.escape_debug();
+        let wanted = self.wanted.escape_debug();
         write!(f, "{} {used} instead of {wanted}", self.key)
     }
 }

@@ -120,7 +120,8 @@ impl WorkerLoop {
         }
         for (name, command) in commands {
             self.starting += 1;
-            let (search, event_sender) = (self.limits.search, self.event_sender.clone());
+            let search = self.limits.search;
+            let event_sender = self.event_sender.clone();
             tokio::spawn(execute(run, name, command, search, event_sender));
         }
     }
@@ -213,7 +214,8 @@ fn log(pid: Option<Pid>, result: &CommandResult) {
         tracing::debug!("worker: process{process} reports that this node is passive (exec_{name})");
         return;
     }
-    let (outcome, last_line) = (result.outcome(), result.stderr.last());
+    let outcome = result.outcome();
+    let last_line = result.stderr.last();
     let last_line = last_line.map_or_else(String::new, |line| format!(": {line}"));
     tell_of(
         Level::Warning,

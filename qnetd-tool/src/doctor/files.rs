@@ -77,7 +77,8 @@ pub(super) fn check_tokens(database: &Path, user: (u32, u32)) -> Option<Finding>
             ),
         ));
     }
-    let (tokens, of_dir) = (fs::metadata(&file).ok()?, fs::metadata(dir).ok()?);
+    let tokens = fs::metadata(&file).ok()?;
+    let of_dir = fs::metadata(dir).ok()?;
     if may(&tokens, user, READ) && may(&of_dir, user, WRITE | ENTER) {
         return None;
     }

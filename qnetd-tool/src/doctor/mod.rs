@@ -231,7 +231,8 @@ fn ask_files(
     status: Option<&ServerReport>,
     checks: Checks,
 ) -> Vec<Question<Vec<Finding>>> {
-    let (running, process) = (daemon.user(), daemon.process());
+    let running = daemon.user();
+    let process = daemon.process();
     let mut questions = Vec::new();
     if status.is_none_or(|status| status.tls != TlsSupport::Unsupported) {
         let places = places.clone();

@@ -73,7 +73,8 @@ impl Qnetd {
             report.as_ref().map(ClusterReport::names)
         };
         let names = self.read(report).await?;
-        let (partitions, unreachable) = (partitions.as_bytes(), unreachable.as_bytes());
+        let partitions = partitions.as_bytes();
+        let unreachable = unreachable.as_bytes();
         let split = Split::parse(partitions, unreachable, &names.unwrap_or_default());
         let Split { parts, unreachable } = split.map_err(invalid)?;
         let answer = self.read(move |server, _, _, _| {
@@ -83,7 +84,8 @@ impl Qnetd {
     }
 
     async fn disconnect(&self, (name, id): (&str, u32)) -> fdo::Result<()> {
-        let (cluster, node) = (self.find(name).await?, NodeId(id));
+        let cluster = self.find(name).await?;
+        let node = NodeId(id);
         let request = self.ask(move |server, _, _, _| {
             let report = server.cluster_report(&cluster, &|_| Moment::default());
             let is_connected =

@@ -72,7 +72,8 @@ impl Hub {
 
     /// Checks the health of up to [`HEALTH_CHECKS`] clusters, sends pending mail, and saves the health file if a save is due.
     pub(crate) fn check_health(&mut self, hooks: &mut HookControl) {
-        let (now, publisher) = (clock::now(), &mut self.event_publisher);
+        let now = clock::now();
+        let publisher = &mut self.event_publisher;
         let report_of = |name: &_| self.server.cluster_report(name, &|_| Moment::default());
         for _ in 0..HEALTH_CHECKS {
             if let Some(event) = self.health.check_next(now, report_of) {
@@ -85,7 +86,8 @@ impl Hub {
         self.is_health_unsaved |= publisher.outbox_mut().take_changed();
         self.is_health_unsaved |= self.health.take_changed();
         if self.save_due_at().is_some_and(|at| at <= now) {
-            (self.is_health_unsaved, self.health_saved_at) = (false, Some(now));
+            self.is_health_unsaved = false;
+            self.health_saved_at = Some(now);
             if let Some(file) = &self.health_file {
                 file.save(self.stored_alarms());
             }

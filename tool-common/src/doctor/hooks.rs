@@ -29,7 +29,8 @@ pub fn test_hooks(context: &Context) -> Exit {
         Ok(report) => report,
         Err(fault) => return context.tool.failed(&fault),
     };
-    let (directory, tool) = (Path::new(&report.path), context.tool.name);
+    let directory = Path::new(&report.path);
+    let tool = context.tool.name;
     let mut findings = describe_hooks(directory, tool, || Some(report.clone()));
     if report.hooks.is_empty() {
         let lasting = hooks::lasting_directory(directory);

@@ -184,7 +184,8 @@ pub fn check_option_files(etc: &Path, name: &str) -> Option<Finding> {
 
 fn check_replaced_line(etc: &Path, dir: &str, name: &str) -> Option<Finding> {
     let used = DaemonOptions::of_words(OptionFiles::read(etc, name).used());
-    let (file, variable) = (etc.join(dir).join(name), variable_of(name));
+    let file = etc.join(dir).join(name);
+    let variable = variable_of(name);
     let mut lines = assignments(&fs::read(&file).ok()?, &variable);
     let (winner, _) = lines.pop()?;
     let (line, lost) = lines.into_iter().find_map(|(line, value)| {

@@ -69,7 +69,8 @@ enum Request {
 /// Closing a connection with unread data resets it, and the client could lose the response.
 fn read_request(stream: impl Read) -> io::Result<Request> {
     let mut head = BufReader::new(stream.take(HEAD_MAX));
-    let (mut first, mut line) = (Vec::new(), Vec::new());
+    let mut first = Vec::new();
+    let mut line = Vec::new();
     head.read_until(b'\n', &mut first)?;
     while head.read_until(b'\n', &mut line)? > 0 && !line.trim_ascii().is_empty() {
         line.clear();

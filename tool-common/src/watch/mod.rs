@@ -104,7 +104,8 @@ impl Watch<'_> {
     /// Reads events in a separate thread. The channel closes when the connection ends.
     fn listen(&self) -> Receiver<String> {
         let (sender, events) = channel();
-        let (socket, line) = (self.daemon.socket().to_owned(), self.request.clone());
+        let socket = self.daemon.socket().to_owned();
+        let line = self.request.clone();
         thread::spawn(move || {
             let mut pass = |text: &str| {
                 let gone = |_| io::Error::from(io::ErrorKind::BrokenPipe);

@@ -57,7 +57,8 @@ impl Database {
                     }
                     let reason = "NSS cannot open the database, although no other process has locked it. It is \
                                   probably damaged";
-                    let (path, reason) = (dir, reason.to_owned());
+                    let path = dir;
+                    let reason = reason.to_owned();
                     return Err(CertError::File { path, reason });
                 }
                 Err(StartError::CannotOpen) => break,
@@ -166,7 +167,8 @@ impl Database {
 
     fn log_in(library: Softoken, dir: &Path, access: Access) -> Result<Self, CertError> {
         let failed = nss_error("opening the database");
-        let (context, slot) = (library.context(), library.slot()?);
+        let context = library.context();
+        let slot = library.slot()?;
         // In FIPS mode this call also makes the library notice that the password is empty.
         let wants_password = context
             .get_token_info(slot)
@@ -217,7 +219,8 @@ fn check_file(path: &Path) -> Result<(), CertError> {
         Ok::<_, io::Error>(start)
     };
     let is_old = path.ends_with("cert8.db") || path.ends_with("key3.db");
-    let (read, path) = (read(), path.to_owned());
+    let read = read();
+    let path = path.to_owned();
     match read {
         Ok(start) if is_old || start == MAGIC => Ok(()),
         Ok(_) => {

@@ -43,7 +43,8 @@ impl Database {
         ];
         let mut certificates = Vec::new();
         for object in self.find(&template)? {
-            let (mut nickname, mut value) = (String::new(), Vec::new());
+            let mut nickname = String::new();
+            let mut value = Vec::new();
             for attribute in self.read(object, &[AttributeType::Label, AttributeType::Value])? {
                 if let Attribute::Label(bytes) = attribute {
                     nickname = String::from_utf8_lossy(&bytes).into_owned();

@@ -62,7 +62,8 @@ fn damage(bytes: &[u8]) -> Option<String> {
     if !page_size.is_power_of_two() {
         return Some("its header is invalid".to_owned());
     }
-    let (pages, free_pages) = (number(28, 4), number(36, 4));
+    let pages = number(28, 4);
+    let free_pages = number(36, 4);
     let expected = pages.saturating_mul(page_size);
     if length < expected {
         return Some(format!("it has only {length} of {expected} bytes"));

@@ -7,7 +7,8 @@ use crate::settings::bool_word;
 ///
 /// `-d` on the command line takes precedence.
 pub fn debug_enabled(cmap: &CmapSnapshot) -> (bool, Vec<Notice>) {
-    let (mut debug, mut notices) = (false, Vec::new());
+    let mut debug = false;
+    let mut notices = Vec::new();
     for (key, shown) in [
         ("logging.debug", "logging.debug value is not valid"),
         (

@@ -211,7 +211,8 @@ impl ClientConfig {
     /// [C: votequorum.c, `votequorum_refresh_config`; the C qdevice keeps its old interval]
     pub(super) fn reload(&mut self, new: ClusterConfig) -> Vec<Notice> {
         if !same_nodes(&self.nodes, &new.nodes) {
-            (self.nodes, self.about) = (new.nodes, new.about);
+            self.nodes = new.nodes;
+            self.about = new.about;
         }
         self.node_votes = new.node_votes;
         self.device_votes = new.device_votes;
@@ -225,7 +226,8 @@ impl ClientConfig {
             // that the server waits longer. A shorter heartbeat needs a restart, as in C.
             self.heartbeat = self.heartbeat.max(new.heartbeat);
             self.short_heartbeat = new.short_heartbeat.filter(|short| *short < self.heartbeat);
-            (self.timeout, self.sync_timeout) = (timeouts.normal, timeouts.sync);
+            self.timeout = timeouts.normal;
+            self.sync_timeout = timeouts.sync;
             self.cast_interval = timeouts.cast_interval();
         }
         let mut notices = new.notices;
@@ -347,10 +349,8 @@ fn poll_timeouts(cmap: &CmapSnapshot) -> Result<PollTimeouts, ConfigFault> {
 
 /// Derives the heartbeat from votequorum's `timeout`. Adds a notice if the heartbeat conflicts with the minimum or maximum in `settings`.
 fn heartbeat(timeout: Millis, settings: &QdeviceSettings, notices: &mut Vec<Notice>) -> Millis {
-    let (min, max) = (
-        settings.net_heartbeat_interval_min,
-        settings.net_heartbeat_interval_max,
-    );
+    let min = settings.net_heartbeat_interval_min;
+    let max = settings.net_heartbeat_interval_max;
     let interval = vote_times::heartbeat(timeout, Millis(0), Millis(u32::MAX));
     let used = vote_times::heartbeat(timeout, min, max);
     if used > interval {
@@ -784,7 +784,8 @@ pub(super) mod tests {
 
     #[test]
     fn limit_does_not_make_heartbeat_too_short() {
-        let (interval, used) = (Millis(5_000), Millis(8_000));
+        let interval = Millis(5_000);
+        let used = Millis(8_000);
         let settings = QdeviceSettings {
             net_heartbeat_interval_max: interval,
             ..QdeviceSettings::default()

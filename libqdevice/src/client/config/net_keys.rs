@@ -63,10 +63,8 @@ pub(super) fn connect_timeout(
     cmap: &CmapSnapshot,
     settings: &QdeviceSettings,
 ) -> Result<Option<Millis>, ConfigFault> {
-    let (min, max) = (
-        settings.net_min_connect_timeout,
-        settings.net_max_connect_timeout,
-    );
+    let min = settings.net_min_connect_timeout;
+    let max = settings.net_max_connect_timeout;
     cmap.text("quorum.device.net.connect_timeout")
         .map(|text| {
             let fault = ConfigFault::OutOfRange {

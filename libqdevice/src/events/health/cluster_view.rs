@@ -85,7 +85,8 @@ impl ClusterView<'_> {
     }
 
     fn of_nodes(&self, now: Time, tracker: &Tracker) -> Vec<(Problem, Urgency)> {
-        let (found, mut problems) = (self.found, Vec::new());
+        let found = self.found;
+        let mut problems = Vec::new();
         let if_new = |urgency| {
             if self.has_loss {
                 urgency
@@ -275,7 +276,8 @@ impl Wording for ClusterView<'_> {
         };
         let quorate = self.nodes().filter(|node| node.quorate != Some(false));
         let quorate: Vec<_> = quorate.map(|node| node.id).collect();
-        let (names, missing) = (self.names(), report.missing());
+        let names = self.names();
+        let missing = report.missing();
         let who = node_list(&names, quorate.clone());
         match (quorate.len(), report.nodes.len() + missing.len()) {
             (0, _) if missing.is_empty() => "No node may run services".to_owned(),

@@ -107,7 +107,8 @@ impl ClusterHealth {
 
     /// Returns the clusters for the health file. `wall` is the calendar time of `now`.
     pub fn known(&self, now: Time, wall: Moment) -> KnownClusters {
-        let (mut healthy, mut others) = (Vec::new(), Vec::new());
+        let mut healthy = Vec::new();
+        let mut others = Vec::new();
         let known = self
             .clusters
             .iter()

@@ -62,7 +62,8 @@ impl Entry {
 
     /// Continues an alarm of the previous process. The problem is assumed to be present until the next observation.
     pub(super) fn reopen(&mut self, course: Course, planned: &[Problem]) {
-        (self.urgency, self.announced) = (Some(Urgency::Routine), Some(course));
+        self.urgency = Some(Urgency::Routine);
+        self.announced = Some(course);
         self.has_failed = !self.problem.is_planned() && !planned.contains(&self.problem);
         self.occurrence = if self.has_failed {
             Occurrence::Failure
@@ -182,7 +183,8 @@ impl Entry {
     }
 
     pub(super) fn record_failure(&mut self) {
-        (self.occurrence, self.has_failed) = (Occurrence::Failure, true);
+        self.occurrence = Occurrence::Failure;
+        self.has_failed = true;
         let was_unstable = self.history.is_unstable();
         self.history.on_failure();
         self.has_become_unstable = self.history.is_unstable() && !was_unstable;
@@ -211,7 +213,8 @@ impl Entry {
 
     pub(super) fn close(&mut self) {
         self.history.on_all_clear();
-        (self.announced, self.has_failed) = (None, false);
+        self.announced = None;
+        self.has_failed = false;
     }
 
     /// Forgets old failures. Returns whether the entry is still needed.

@@ -58,10 +58,8 @@ fn statements<'a>(
 ) -> Vec<Statement<'a>> {
     let mut all: Vec<Statement<'a>> = Vec::new();
     for (problem, course) in problems {
-        let (subject, predicate) = (
-            wording.subject(problem),
-            wording.predicate(problem, *course),
-        );
+        let subject = wording.subject(problem);
+        let predicate = wording.predicate(problem, *course);
         match all.iter_mut().find(|one| one.predicate == predicate) {
             Some(same) if same.subjects.contains(&subject) => {}
             Some(same) => same.subjects.push(subject),

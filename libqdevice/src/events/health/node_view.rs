@@ -198,7 +198,8 @@ impl NodeView<'_> {
 
     /// Returns the hosts on which the quorum now depends. `None` unless that is plain to see, as with two nodes.
     fn critical_hosts(&self) -> Option<String> {
-        let (report, own) = (self.report, self.own_name());
+        let report = self.report;
+        let own = self.own_name();
         if report.configured.len() != 2 {
             None
         } else if !report.absent().is_empty() {
@@ -213,7 +214,8 @@ impl NodeView<'_> {
     }
 
     fn advice_without_quorum(&self) -> String {
-        let (own, absent) = (self.own_name(), self.absent_names());
+        let own = self.own_name();
+        let absent = self.absent_names();
         let doctor = format!("run corosync-qdevice-tool doctor on {own}");
         let servers = self.report.all_servers();
         let is_rejected = servers.iter().any(|one| self.is_rejected_by(&one.host));
@@ -306,7 +308,9 @@ impl Wording for NodeView<'_> {
     }
 
     fn consequence(&self) -> String {
-        let (report, own, absent) = (self.report, self.own_name(), self.absent_names());
+        let report = self.report;
+        let own = self.own_name();
+        let absent = self.absent_names();
         if !report.quorate {
             let stops = format!("Without quorum, {own} must not run services");
             return if self.have_others_stopped() {

@@ -77,7 +77,8 @@ impl Tracker {
             tracker.entry(now, &problem, Recurrence::of_row(in_a_row));
         }
         for (problem, course) in stored.problems.into_iter().chain(stored.newer_problems) {
-            (tracker.level, tracker.has_restarted) = (stored.level, true);
+            tracker.level = stored.level;
+            tracker.has_restarted = true;
             if let Some(entry) = tracker.entry(now, &problem, Recurrence::default()) {
                 entry.reopen(course, &stored.planned);
             }
@@ -95,7 +96,8 @@ impl Tracker {
             in_a_row: Vec::new(),
         };
         for entry in &self.entries {
-            let (problem, in_a_row) = (entry.problem(), entry.history().in_a_row());
+            let problem = entry.problem();
+            let in_a_row = entry.history().in_a_row();
             // A single open failure is not a row yet.
             if in_a_row > u8::from(entry.is_open()) {
                 stored.in_a_row.push((problem.clone(), in_a_row));
@@ -287,7 +289,8 @@ impl Tracker {
     }
 
     fn alarm_due_at(&self, entry: &Entry) -> Option<Time> {
-        let (urgency, began_at) = (entry.urgency()?, entry.changed_at());
+        let urgency = entry.urgency()?;
+        let began_at = entry.changed_at();
         // A node that has lost its quorum may be fenced within seconds.
         let is_urgent = urgency == Urgency::Immediate;
         // One bad link makes several problems unstable, and only the first of them is news.
@@ -336,8 +339,10 @@ impl Tracker {
         let is_early = since.is_some_and(|at| now < at.after(RECONNECTING));
         let present = self.entries.iter().filter(|entry| entry.is_present());
         let present: Vec<Problem> = present.map(|entry| entry.problem().clone()).collect();
-        let (mut raised, mut cleared) = (Vec::new(), Vec::new());
-        let (mut failures, mut held) = (Vec::new(), Millis(0));
+        let mut raised = Vec::new();
+        let mut cleared = Vec::new();
+        let mut failures = Vec::new();
+        let mut held = Millis(0);
         for entry in &mut self.entries {
             let problem = entry.problem().clone();
             if is_early && entry.is_transient() {

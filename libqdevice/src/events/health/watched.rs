@@ -110,7 +110,8 @@ impl Watched {
                 self.tracker.extend_grace(now.after(grace));
             }
             (EventKind::NodeConnected { .. }, Some(node)) => {
-                (self.rejections, self.rejection) = (0, None);
+                self.rejections = 0;
+                self.rejection = None;
                 self.departed.retain(|one| one.node != node);
                 self.departed.shrink_to_fit();
             }
@@ -123,7 +124,8 @@ impl Watched {
 
     fn note_departure(&mut self, now: Time, node: NodeId, event: &Event) {
         let has_reason = |reason: DisconnectReason| event.reason == Some(reason.word());
-        (self.rejections, self.rejected_at) = (0, now);
+        self.rejections = 0;
+        self.rejected_at = now;
         self.rejection =
             has_reason(DisconnectReason::Revoked).then(|| "a certificate is revoked".into());
         if self.departed.len() == MAX_DEPARTED {
@@ -177,7 +179,8 @@ impl Watched {
 
     fn forget_old_rejections(&mut self, now: Time) {
         if self.rejected_at.after(REJECTION_PAUSE) <= now {
-            (self.rejections, self.rejection) = (0, None);
+            self.rejections = 0;
+            self.rejection = None;
         }
     }
 

@@ -60,7 +60,8 @@ impl Cluster<'_> {
         if self.topic.unsent().any(|news| *news != state.brief()) {
             lines.push(format!("Since the last mail about cluster {}:", self.name));
             for news in self.topic.unsent() {
-                let (age, level) = (news.age(now), news.level.word());
+                let age = news.age(now);
+                let level = news.level.word();
                 lines.push(format!("  {age} ago: {} ({level})", news.summary));
             }
         }
@@ -128,7 +129,8 @@ fn lost_together(due: &[Cluster<'_>]) -> usize {
 
 /// Returns the subject for at least one cluster. `state` is that of the first, which is the worst.
 fn subject(due: &[Cluster<'_>], state: &Message, lost: usize) -> String {
-    let (headline, level) = (due[0].headline(state), state.level.word());
+    let headline = due[0].headline(state);
+    let level = state.level.word();
     if lost > 1 && due[0].is_lost() {
         return format!(
             "{lost} clusters lost at once, so check the network of this arbiter ({level})"

@@ -110,7 +110,8 @@ impl Notices {
 /// Returns the texts of a notice. Its subject ends with the name of the event, for mail filters.
 #[expect(clippy::wildcard_enum_match_arm, reason = "no other event is a notice")]
 fn message(now: u64, record: &Record) -> Message {
-    let (mut message, kind) = (Message::new(now, record), &record.event.kind);
+    let mut message = Message::new(now, record);
+    let kind = &record.event.kind;
     let words = match kind {
         EventKind::UnplannedRestart => {
             // The mail waits, so its own date is later.
@@ -130,7 +131,8 @@ fn message(now: u64, record: &Record) -> Message {
 
 /// Formats milliseconds since 1970, as in `09:05:00 UTC`.
 fn time_of_day(at_ms: u64) -> String {
-    let (hour, minute) = (at_ms % DAY / HOUR, at_ms % HOUR / MINUTE);
+    let hour = at_ms % DAY / HOUR;
+    let minute = at_ms % HOUR / MINUTE;
     format!("{hour:02}:{minute:02}:{:02} UTC", at_ms % MINUTE / 1_000)
 }
 

@@ -174,7 +174,8 @@ impl Outbox {
 
     /// Handles an event that the outbox [wants](Self::wants).
     pub fn note(&mut self, now: Time, record: &Record) {
-        let (event, clock) = (&record.event, self.clock(now));
+        let event = &record.event;
+        let clock = self.clock(now);
         let is_health = event.kind == EventKind::HealthChanged;
         if is_health {
             self.note_health(now, record);
@@ -194,7 +195,8 @@ impl Outbox {
 
     fn note_health(&mut self, now: Time, record: &Record) {
         let name = record.event.cluster.as_ref().map(key).unwrap_or_default();
-        let (clock, topics) = (self.clock(now), &mut self.contents.topics);
+        let clock = self.clock(now);
+        let topics = &mut self.contents.topics;
         let alarm = record.event.alarm.as_ref();
         if alarm.is_none() {
             // The cluster is no longer monitored, so its last mail cannot wait.
@@ -203,7 +205,8 @@ impl Outbox {
         let is_news = alarm.is_some_and(|it| !it.failures.is_empty());
         let needs_mail = is_news && self.has_hook && topics.len() < MAX_TOPICS;
         if needs_mail || topics.contains_key(&name) {
-            let (topic, message) = (topics.entry(name).or_default(), Message::new(clock, record));
+            let topic = topics.entry(name).or_default();
+            let message = Message::new(clock, record);
             if is_news {
                 topic.queue(self.contents.next_mail, &message);
             }
@@ -327,7 +330,8 @@ impl Outbox {
                 (None, _) => continue,
             };
             let level = tracker.map_or(HealthLevel::Ok, |it| it.current_level(now));
-            let (limit, raised) = (self.contents.limits.get(name), topic.raised(&open));
+            let limit = self.contents.limits.get(name);
+            let raised = topic.raised(&open);
             let is_held = |problem: &_| limit.is_some_and(|it| it.holds(clock, level, problem));
             let is_last = |problem| limit.is_some_and(|it| it.is_reached_by(clock, problem));
             clusters.push(Cluster {
@@ -375,7 +379,8 @@ impl Outbox {
     }
 
     fn on_accepted(&mut self, now: Time, listed: Vec<Listed>) {
-        let (clock, next_mail) = (self.clock(now), self.contents.next_mail);
+        let clock = self.clock(now);
+        let next_mail = self.contents.next_mail;
         let Contents { topics, limits, .. } = &mut self.contents;
         for one in listed {
             if limits.len() < MAX_TOPICS || limits.contains_key(&one.name) {

@@ -58,7 +58,8 @@ impl Topic {
     }
 
     pub(super) fn set_latest(&mut self, now: Time, message: Message) {
-        (self.latest, self.noted_at) = (Some(message), Some(now));
+        self.latest = Some(message);
+        self.noted_at = Some(now);
     }
 
     /// Whether the last event has only just happened.
@@ -160,7 +161,8 @@ impl Topic {
         let pause = if had_news { DAY } else { WEEK };
         self.unsent.retain(|(mail, _)| *mail == next_mail);
         self.remind_at = (!open.is_empty()).then_some(now + pause);
-        (self.mailed, self.began_by) = (open, began_by);
+        self.mailed = open;
+        self.began_by = began_by;
         // A delivered alarm is not needed again, because a reminder gets a new text.
         let is_delivered = self.unsent.is_empty();
         self.latest

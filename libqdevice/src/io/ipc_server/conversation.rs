@@ -43,7 +43,8 @@ async fn reply_to(
     places: Places,
     events: &mpsc::Sender<IpcEvent>,
 ) -> Option<Then> {
-    let (mut from, mut collected) = (None, Vec::new());
+    let mut from = None;
+    let mut collected = Vec::new();
     loop {
         let (answer, answered) = oneshot::channel();
         let question = Question {
@@ -157,7 +158,8 @@ async fn discard(mut stream: UnixStream) {
 ///
 /// The result is `None` if the line is longer than `limit`.
 async fn read_line(stream: &mut UnixStream, limit: usize) -> io::Result<Option<Vec<u8>>> {
-    let (mut line, mut chunk) = (Vec::new(), [0; 1024]);
+    let mut line = Vec::new();
+    let mut chunk = [0; 1024];
     loop {
         let len = stream.read(&mut chunk).await?;
         if len == 0 {

@@ -126,7 +126,8 @@ pub(super) fn shorten(text: &mut String, max: usize) {
 /// Whether a [subject](Fields::subject) is the connection to this peer. The failures of a program do not end with it.
 pub(super) fn is_connection_to(subject: &str, peer: &str) -> bool {
     let mut names = subject.rsplit('\n');
-    let (address, program) = (names.next(), names.nth(1));
+    let address = names.next();
+    let program = names.nth(1);
     address == Some(prefix(host(peer), NAME_MAX)) && program == Some("")
 }
 

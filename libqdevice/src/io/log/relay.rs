@@ -28,7 +28,8 @@ impl Relay {
         if level == Level::Debug && !self.shows_debug.load(Ordering::Relaxed) {
             return;
         }
-        let (mut fields, mut text) = (Fields::from(facts), text.to_string());
+        let mut fields = Fields::from(facts);
+        let mut text = text.to_string();
         if let Some(origin) = self.origin.get() {
             origin.complete(&mut fields);
             text += &origin.to_string();

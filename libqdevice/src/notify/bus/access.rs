@@ -16,7 +16,8 @@ use zbus::{Connection, fdo::Error};
 ///
 /// The caller is not authorized, or polkit cannot be asked.
 pub async fn authorize(call: &Call, action: &str) -> fdo::Result<()> {
-    let (connection, header) = (&call.connection, call.header());
+    let connection = &call.connection;
+    let header = call.header();
     let denied = |why: &str| Error::AccessDenied(format!("{action}: {why}"));
     let sender = header
         .sender()

@@ -80,7 +80,8 @@ pub(super) async fn answer<S: BusService>(
     listeners: &Arc<Mutex<Listeners>>,
     message: Message,
 ) {
-    let (service, connection) = (Arc::clone(service), connection.clone());
+    let service = Arc::clone(service);
+    let connection = connection.clone();
     let listeners = Arc::clone(listeners);
     let call = Call {
         connection,

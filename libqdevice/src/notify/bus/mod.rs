@@ -131,7 +131,8 @@ async fn run<S: BusService>(service: S, events: Subscriber) {
             return;
         };
         if was_up {
-            (pause, logged) = (MIN_RETRY_DELAY, None);
+            pause = MIN_RETRY_DELAY;
+            logged = None;
         }
         let kind = discriminant(&fault);
         if logged != Some(kind) {
@@ -196,8 +197,10 @@ async fn serve<S: BusService>(
         root: S::ROOT,
         interfaces: introspection::signals(S::DESCRIPTION),
     };
-    let (mut waiting, mut missed) = (Vec::new(), 0);
-    let (mut next_update, mut next_complete) = (Instant::now(), Instant::now());
+    let mut waiting = Vec::new();
+    let mut missed = 0;
+    let mut next_update = Instant::now();
+    let mut next_complete = Instant::now();
     loop {
         tokio::select! {
             batch = records.batch() => match batch {

@@ -219,7 +219,8 @@ impl Hooks {
         ));
         let (retried, ordinary) = by_retries(self.find());
         self.run(ordinary, &test).await;
-        let (runner, results) = (self.runner, self.results.clone());
+        let runner = self.runner;
+        let results = self.results.clone();
         self.test.spawn(async move {
             let runs = runner.run(retried, &test, Mode::Test).await;
             results.send_modify(|report| results::store(report, runs));

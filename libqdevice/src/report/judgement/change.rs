@@ -29,7 +29,8 @@ impl Case<'_> {
     /// A node that has missed a change of the arbiters must not bring its old arbiter back.
     pub(super) fn missed_change(&self) -> Words {
         let change = self.change.cloned().unwrap_or_default();
-        let (agreed, own) = (change.servers.join(", "), change.configured.join(", "));
+        let agreed = change.servers.join(", ");
+        let own = change.configured.join(", ");
         Words::new(
             Code::ChangingArbiters,
             format!(
@@ -47,7 +48,8 @@ impl Case<'_> {
     /// Says why the arbiters in corosync.conf do not count yet.
     pub(super) fn unfinished(&self, code: Code) -> Words {
         let change = &self.change.cloned().unwrap_or_default();
-        let (old, new) = (change.servers.join(", "), change.configured.join(", "));
+        let old = change.servers.join(", ");
+        let new = change.configured.join(", ");
         let state = if old == new {
             let uncounted = self.hosts(|one| !one.counts && change.servers.contains(&one.host));
             let other = if uncounted.is_empty() { new } else { uncounted };
@@ -190,10 +192,8 @@ impl Case<'_> {
 ///
 /// A node that has joined again may have only the arbiter of its token. The other nodes must not follow it by default.
 fn same_arbiters(change: &AgreementReport, others: &str) -> String {
-    let (old, new) = (
-        set_arbiters(&change.servers),
-        set_arbiters(&change.configured),
-    );
+    let old = set_arbiters(&change.servers);
+    let new = set_arbiters(&change.configured);
     if change.drops_arbiters() {
         format!(
             "run {old} on this node. If you do want the cluster to have fewer arbiters, run {new} on {others} instead"

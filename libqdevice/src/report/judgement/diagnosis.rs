@@ -101,7 +101,8 @@ impl<'a> Diagnosis<'a> {
     }
 
     fn raised_by(&self, found: &Match) -> Vec<Problem> {
-        let (case, report) = (&self.case, self.case.report);
+        let case = &self.case;
+        let report = self.case.report;
         match found.rule.raises {
             Raises::Fault | Raises::Wait if found.is_fault() => {
                 vec![Problem::Fault(found.rule.state)]

@@ -237,7 +237,8 @@ impl LastMan {
 /// ends its wait for all nodes. [`Proof`](crate::client::guard::Proof) rules that out by itself, except on a node of 4.0.0-rc.5 or
 /// older, and on one whose clock has stood still. A member that has no use for the vote has not served, and keeps waiting.
 fn is_left_behind(access: &Access<'_>) -> bool {
-    let (guard, node) = (access.guard(), access.view().subject());
+    let guard = access.guard();
+    let node = access.view().subject();
     let (Some(member), Some(expiry)) = (access.view().member(node), guard.expiry(node)) else {
         return false;
     };

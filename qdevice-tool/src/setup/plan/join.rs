@@ -249,7 +249,8 @@ fn check_new_device(node: Node<'_>, new: &CorosyncConf) -> Result<()> {
     };
     check_edits(node, VOTE_SECTIONS)?;
     // votequorum shows the votes of a device that another node has loaded. The cluster then already expects them.
-    let (of_others, own) = (corosync.view.device_votes, new.votes().device_votes());
+    let of_others = corosync.view.device_votes;
+    let own = new.votes().device_votes();
     let absent = node.absent();
     if !absent.is_empty() && of_others == 0 {
         return refuse(

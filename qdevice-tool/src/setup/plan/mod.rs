@@ -106,7 +106,8 @@ pub(super) fn arbiters_to_ask(
     let (Ok(loaded), Ok(of_file)) = (node.present_device(), config(node, &node.conf.text)) else {
         return Vec::new();
     };
-    let (present, listed) = (addresses(&loaded), addresses(&of_file));
+    let present = addresses(&loaded);
+    let listed = addresses(&of_file);
     let (mut asked, port) = match wish {
         Wish::Join(wish) => match &wish.arbiter {
             Some(arbiter) if !listed.contains(arbiter) => (listed, arbiter.port),
@@ -206,7 +207,8 @@ fn check_edits(node: Node<'_>, sections: &[&str]) -> Result<()> {
     let mut edits = corosync.unloaded_edits(&node.conf.text, sections);
     edits.retain(|key| !key.starts_with("totem.token") && key != "totem.consensus");
     if !edits.is_empty() {
-        let (path, edits) = (node.conf.file.path(), edits.join(", "));
+        let path = node.conf.file.path();
+        let edits = edits.join(", ");
         return refuse(
             format!("{path} has edits that corosync has not loaded: {edits}"),
             by_hand(

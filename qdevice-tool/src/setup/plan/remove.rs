@@ -232,10 +232,8 @@ fn two_node_reason(node: Node<'_>) -> Option<TwoNode> {
             return had_it.then_some(TwoNode::AsBefore);
         }
     }
-    let (one, other) = (
-        conf.names.get(one)?.as_str(),
-        conf.names.get(other)?.as_str(),
-    );
+    let one = conf.names.get(one)?.as_str();
+    let other = conf.names.get(other)?.as_str();
     let fencing = node.site.fencing.as_ref().ok()?;
     let can_fence = fencing.can_fence(one, other) && fencing.can_fence(other, one);
     (can_fence && !has_only_watchdog(node.site)).then_some(TwoNode::FenceDevices)
@@ -249,7 +247,8 @@ fn has_only_watchdog(site: &Site) -> bool {
 /// Says what the cluster survives without the device.
 fn consequence(node: Node<'_>, two_node: Option<TwoNode>) -> String {
     let need_each_other = "Without the arbiter, the two nodes depend on each other: if one fails,";
-    let (conf, nodes) = (node.conf, &node.conf.nodes);
+    let conf = node.conf;
+    let nodes = &node.conf.nodes;
     let is_even = nodes
         .iter()
         .all(|one| conf.votes_of(*one) == conf.votes_of(nodes[0]));

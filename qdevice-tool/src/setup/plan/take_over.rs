@@ -83,12 +83,14 @@ impl Plan {
         config: &ClientConfig,
         answers: &Answers,
     ) -> Result<()> {
-        let (daemon, absent) = (&node.site.daemon, node.absent());
+        let daemon = &node.site.daemon;
+        let absent = node.absent();
         if absent.is_empty() || answers.renames_arbiter(config) {
             return Ok(());
         }
         let absent = node.conf.phrase(&absent);
-        let (lists, new) = (earlier_lists(node), addresses(config));
+        let lists = earlier_lists(node);
+        let new = addresses(config);
         let gives_up_ca = answers.enrolment == Some(Enrolment::OtherAuthority);
         let connected = daemon
             .report()
@@ -128,7 +130,8 @@ impl Plan {
         config: &ClientConfig,
         answers: &Answers,
     ) -> Result<()> {
-        let (daemon, absent) = (&node.site.daemon, node.absent());
+        let daemon = &node.site.daemon;
+        let absent = node.absent();
         let loads_file = self.steps.contains(&Step::Load) || self.steps.contains(&Step::Reload);
         let ends_daemon = daemon.process.answers()
             && (self.steps.contains(&Step::RestartDaemon)

@@ -56,9 +56,11 @@ pub(super) fn check_same_rules(
     let Some(rules) = terms.rules else {
         return Ok(());
     };
-    let (own, other) = (config.strategy.algorithm(), rules.algorithm);
+    let own = config.strategy.algorithm();
+    let other = rules.algorithm;
     if own != other {
-        let (own, other) = (own.word(), other.word());
+        let own = own.word();
+        let other = other.word();
         let reason =
             format!("The other nodes use the algorithm {other}, but this node would use {own}");
         let fix = chosen.map_or(COPY_DEVICE, |_| "omit --algorithm");

@@ -47,11 +47,13 @@ impl Cmap {
         let mut bytes = Vec::new();
         // The value can grow between reading its length and its content.
         for _ in 0..READ_ATTEMPTS {
-            let (mut length, mut kind) = (0, 0);
+            let mut length = 0;
+            let mut kind = 0;
             // SAFETY: the handle is live, the key a string. Without a buffer cmap_get writes only the length
             // and the kind.
             let code = unsafe {
-                let (length, kind) = (&raw mut length, &raw mut kind);
+                let length = &raw mut length;
+                let kind = &raw mut kind;
                 (self.functions.get)(self.handle, key.as_ptr(), ptr::null_mut(), length, kind)
             };
             match CsError::check(code) {
@@ -65,7 +67,8 @@ impl Cmap {
             // SAFETY: as above. cmap_get fails if `length`, the size of the buffer, is too small. Otherwise
             // it writes the value and sets `length` to its size.
             let code = unsafe {
-                let (length, kind) = (&raw mut length, &raw mut kind);
+                let length = &raw mut length;
+                let kind = &raw mut kind;
                 let buffer = bytes.as_mut_ptr().cast();
                 (self.functions.get)(self.handle, key.as_ptr(), buffer, length, kind)
             };

@@ -122,7 +122,8 @@ unsafe extern "C" fn on_message(
     length: usize,
 ) {
     // SAFETY: cpg passes `length` bytes that live until this function returns.
-    let (node, text) = (NodeId(node), unsafe { entries(bytes, length) }.to_vec());
+    let node = NodeId(node);
+    let text = unsafe { entries(bytes, length) }.to_vec();
     NOTIFICATIONS.with_borrow_mut(|queue| queue.push(Event::Announced { node, text }));
 }
 

@@ -40,7 +40,8 @@ impl NamelessDevice {
         // SAFETY: the connection is live, and libqb writes at most the given number of bytes.
         let received = unsafe {
             let reply = (&raw mut reply).cast();
-            let (connection, size) = (connection.as_ptr(), size_of::<Reply>());
+            let connection = connection.as_ptr();
+            let size = size_of::<Reply>();
             (functions.ask)(connection, &raw const part, 1, reply, size, TIMEOUT_MS)
         };
         // SAFETY: the connection is live and not used afterwards.

@@ -178,7 +178,8 @@ impl VotequorumClient {
             .filter_map(
                 |node| match self.connected().and_then(|it| it.info(*node)) {
                     Ok(info) => {
-                        let (node_votes, qdevice_votes) = (info.node_votes, info.qdevice_votes);
+                        let node_votes = info.node_votes;
+                        let qdevice_votes = info.qdevice_votes;
                         Some((
                             *node,
                             Ok(NodeVotes {
@@ -264,7 +265,8 @@ impl VotequorumClient {
     /// Sends a poll to votequorum. If "master wins" is enabled, the flag is set again before each poll, because a delayed votequorum message
     /// can clear it.
     fn send_poll(&mut self, poll: Poll) -> Result<(), CsError> {
-        let (name, master_wins) = (self.name.clone(), self.master_wins);
+        let name = self.name.clone();
+        let master_wins = self.master_wins;
         let connection = self.connected()?;
         if master_wins == MasterWins::On {
             connection.master_wins(&name, 1)?;

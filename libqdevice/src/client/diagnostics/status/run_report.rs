@@ -24,7 +24,9 @@ impl RunReport {
             format!("Result:\t\t\t{}", self.result.as_str()),
         ];
         for command in &self.commands {
-            let (name, outcome, took) = (&command.name, command.outcome(), command.took_ms);
+            let name = &command.name;
+            let outcome = command.outcome();
+            let took = command.took_ms;
             lines.push(format!("Command {name}:\n    {outcome}, {took}ms"));
             lines.extend(
                 command
