@@ -1,81 +1,16 @@
 //! Scenarios: tests of whole clusters, and the conditions that must hold after each.
 
-mod added_node;
-mod administrator;
-mod advice;
-mod advised_votes;
-mod alarms;
-mod arbiter_routes;
-mod back_to_c;
-mod bad_links;
-mod beside_sbd;
-mod bouncing;
-mod broken_links;
-mod changed_arbiters;
-mod claims;
-mod cold_start;
-mod command_guards;
-mod command_mistakes;
-mod command_restarts;
-mod command_sites;
+mod arbiters;
 mod commands;
 pub mod comparison;
-mod copied_arbiter;
-mod cures;
-mod device_section;
-mod diskless_sbd;
-mod doctor;
-mod expected_votes;
-mod failure;
-mod first_vote;
-mod forced;
-mod forecast;
-mod frozen;
-mod heuristics;
-mod isolation;
-mod large_outage;
-mod last_man;
-mod lease;
-mod lone_boot;
-mod long_sync;
-mod long_waits;
-mod lost_registration;
-mod marker;
-mod moved_arbiter;
-mod no_arbiter;
-mod one_fault;
-mod one_of_four;
-mod one_way;
-mod other_server;
-mod overlapping;
-mod partial_reach;
-mod partitions;
-mod qnetd_loss;
-mod random_changes;
-mod random_faults;
-mod reboots;
-mod released_commands;
-mod reload;
-mod removal_mistakes;
-mod removed_device;
-mod replayed;
-mod restart;
-mod returning;
-mod samples;
-mod service;
-mod serving;
-mod several_arbiters;
-mod shared_keys;
-mod signals;
-mod split;
-mod stalled_disk;
-mod start_stop;
-mod stored;
-mod texts;
-mod tls;
-mod two_failures;
-mod two_networks;
-mod wait_for_all;
+mod corosync;
+mod diagnosis;
+mod failures;
+mod fencing;
+mod network;
+mod random;
+mod steps;
+mod votes;
 
 use crate::clock::Moment;
 use crate::cluster::Cluster;
@@ -86,8 +21,10 @@ use crate::reports;
 use crate::run_folder::RunFolder;
 use crate::votes::Votes;
 use anyhow::{Context as _, Result, ensure};
+use libqdevice::base::SplitMix64;
 use std::cmp::Reverse;
 use std::fmt;
+use std::hash::{BuildHasher as _, Hasher as _, RandomState};
 use std::path::Path;
 use std::time::Duration;
 
@@ -133,6 +70,16 @@ pub struct RandomRun {
     pub seed: Option<u64>,
 }
 
+impl RandomRun {
+    /// Returns random numbers and prints their seed.
+    fn numbers(self, scenario: &str) -> SplitMix64 {
+        let random = || RandomState::new().build_hasher().finish();
+        let seed = self.seed.unwrap_or_else(random);
+        eprintln!("{scenario}: seed {seed}");
+        SplitMix64::new(seed)
+    }
+}
+
 /// Times measured by a scenario, in order.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Outcome {
@@ -140,83 +87,19 @@ pub struct Outcome {
     is_left_out: bool,
 }
 
-/// Returns all scenarios, in the order in which they are listed and started.
+/// Returns all scenarios, ordered by subject.
 #[must_use]
 pub fn all() -> Vec<Scenario> {
-    // Long scenarios start first, so that a parallel run ends sooner.
     let groups = [
-        forecast::scenarios(),
-        replayed::scenarios(),
-        serving::scenarios(),
-        reboots::scenarios(),
-        cold_start::scenarios(),
-        one_way::scenarios(),
-        broken_links::scenarios(),
-        lost_registration::scenarios(),
-        one_of_four::scenarios(),
-        alarms::scenarios(),
-        partial_reach::scenarios(),
-        bouncing::scenarios(),
-        arbiter_routes::scenarios(),
+        arbiters::scenarios(),
         commands::scenarios(),
-        command_guards::scenarios(),
-        command_mistakes::scenarios(),
-        removal_mistakes::scenarios(),
-        command_restarts::scenarios(),
-        command_sites::scenarios(),
-        released_commands::scenarios(),
-        copied_arbiter::scenarios(),
-        beside_sbd::scenarios(),
-        diskless_sbd::scenarios(),
-        first_vote::scenarios(),
-        long_sync::scenarios(),
-        long_waits::scenarios(),
-        shared_keys::scenarios(),
-        cures::scenarios(),
-        samples::scenarios(),
-        qnetd_loss::scenarios(),
-        several_arbiters::scenarios(),
-        texts::scenarios(),
-        service::scenarios(),
-        wait_for_all::scenarios(),
-        lone_boot::scenarios(),
-        other_server::scenarios(),
-        expected_votes::scenarios(),
-        back_to_c::scenarios(),
-        lease::scenarios(),
-        bad_links::scenarios(),
-        two_networks::scenarios(),
-        forced::scenarios(),
-        one_fault::scenarios(),
-        frozen::scenarios(),
-        no_arbiter::scenarios(),
-        random_changes::scenarios(),
-        stored::scenarios(),
-        stalled_disk::scenarios(),
-        moved_arbiter::scenarios(),
-        returning::scenarios(),
-        split::scenarios(),
-        removed_device::scenarios(),
-        isolation::scenarios(),
-        large_outage::scenarios(),
-        last_man::scenarios(),
-        overlapping::scenarios(),
-        tls::scenarios(),
-        added_node::scenarios(),
-        doctor::scenarios(),
-        heuristics::scenarios(),
-        signals::scenarios(),
-        advice::scenarios(),
-        advised_votes::scenarios(),
-        changed_arbiters::scenarios(),
-        random_faults::scenarios(),
-        failure::scenarios(),
-        device_section::scenarios(),
-        reload::scenarios(),
-        marker::scenarios(),
-        start_stop::scenarios(),
-        two_failures::scenarios(),
-        claims::scenarios(),
+        corosync::scenarios(),
+        diagnosis::scenarios(),
+        failures::scenarios(),
+        fencing::scenarios(),
+        network::scenarios(),
+        random::scenarios(),
+        votes::scenarios(),
     ];
     groups.into_iter().flatten().collect()
 }

@@ -12,7 +12,7 @@ use crate::interrupt;
 use crate::overlap::{Ring, overlaps};
 use crate::process::Finished;
 use crate::scenario::TOLERANCE;
-use crate::scenario::administrator::script;
+use crate::scenario::steps::administrator::script;
 use anyhow::Result;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};

@@ -20,13 +20,13 @@ pub use cell::Cell;
 pub use judge::{Judgement, judge};
 pub use observation::Record;
 
+use super::Outcome;
 use crate::clock::Moment;
 use crate::cluster::Cluster;
 use crate::interrupt;
 use crate::program::{Pairing, Programs};
 use crate::report::{Report, Tally};
 use crate::run_folder::RunFolder;
-use crate::scenario::Outcome;
 use actions::Session;
 use anyhow::Result;
 use std::path::PathBuf;
