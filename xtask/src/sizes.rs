@@ -1,47 +1,40 @@
-//! Limits the length of source files, tests not counted.
+//! Limits the length of source files, tests and comments not counted.
 
 use crate::files;
 use crate::run::{Outcome, fail_if_any};
 use crate::source::Source;
 use std::path::Path;
 
-/// Maximum number of lines outside the items with `#[cfg(test)]`.
+/// Maximum number of lines outside the items with `#[cfg(test)]`, without the comments.
 const LIMIT: usize = 500;
 
-/// Files with a limit of their own.
-const ALLOWANCES: [(&str, usize); 1] = [
-    // A reviewer must see together all rules by which a node casts, withdraws and releases the vote.
-    ("libqdevice/src/client/guard/mod.rs", 590),
-];
-
-/// Fails if a file has more lines than its limit. The error lists each such file.
+/// Fails if a file has more lines than the limit. The error lists each such file.
 pub(crate) fn check(root: &Path) -> Outcome {
     let mut wrong = Vec::new();
     for file in files::rust_below(root)? {
         if is_test(&file) {
             continue;
         }
-        let (path, limit) = (root.join(&file), limit_of(&file));
+        let path = root.join(&file);
+        let text = files::read(&path)?;
         // Parsing takes most of the time, and a short file cannot be too long.
-        if files::read(&path)?.lines().count() <= limit {
+        if text.lines().count() <= LIMIT {
             continue;
         }
-        let lines = Source::read(&path, "crate")?.lines_without_tests();
-        if lines > limit {
+        let source = Source::read(&path, "crate")?;
+        let is_comment = |line: &str| line.trim_start().starts_with("//");
+        let lines = (1..)
+            .zip(text.lines())
+            .filter(|(number, line)| !source.is_test_line(*number) && !is_comment(line))
+            .count();
+        if lines > LIMIT {
             wrong.push(format!(
-                "{}: {lines} lines without its tests, the limit is {limit}",
+                "{}: {lines} lines without its tests and comments, the limit is {LIMIT}",
                 file.display()
             ));
         }
     }
     fail_if_any(&wrong)
-}
-
-fn limit_of(file: &Path) -> usize {
-    ALLOWANCES
-        .iter()
-        .find(|(name, _)| file == Path::new(name))
-        .map_or(LIMIT, |(_, limit)| *limit)
 }
 
 /// Returns whether a path relative to the workspace is in the `tests` directory of a package.

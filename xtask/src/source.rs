@@ -10,7 +10,6 @@ use syn::visit::{self, Visit};
 /// The facts about a file that the gates need.
 #[derive(Debug, Default)]
 pub(crate) struct Source {
-    lines: usize,
     /// Numbers of the lines of all items with `#[cfg(test)]`.
     test_lines: BTreeSet<usize>,
     uses: Vec<Use>,
@@ -41,13 +40,8 @@ impl Source {
             module: module.split("::").map(str::to_owned).collect(),
             source: Self::default(),
         };
-        reader.source.lines = text.lines().count();
         reader.visit_file(&syn::parse_file(text)?);
         Ok(reader.source)
-    }
-
-    pub(crate) fn lines_without_tests(&self) -> usize {
-        self.lines - self.test_lines.len()
     }
 
     pub(crate) fn is_test_line(&self, number: usize) -> bool {
@@ -276,6 +270,7 @@ mod tests {
     fn counts_code_before_and_after_tests() {
         let text = "#[cfg(test)]\nmod tests;\nimpl S {\n#[cfg(test)]\nfn f() {\n}\n}\n#[cfg(not(test))]\nfn g() {}\n";
         let source = Source::parse(text, "top").unwrap();
-        assert_eq!(source.lines_without_tests(), 4);
+        let code: Vec<usize> = (1..=9).filter(|line| !source.is_test_line(*line)).collect();
+        assert_eq!(code, [3, 7, 8, 9]);
     }
 }

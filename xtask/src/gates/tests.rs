@@ -81,8 +81,13 @@ fn sizes_count_code_after_the_tests() {
     let trial = Trial::of("file sizes");
     let code = |lines| TESTS_ELSEWHERE.to_owned() + &"const _: () = ();\n".repeat(lines);
     trial.finds("qnetd/src/a.rs", &code(500), &code(501), "a.rs: 501 lines");
-    let guard = "libqdevice/src/client/guard/mod.rs";
-    trial.finds(guard, &code(590), &code(591), "mod.rs: 591 lines");
+    let commented = |lines| code(lines) + &"// A comment.\n".repeat(100);
+    trial.finds(
+        "qnetd/src/a.rs",
+        &commented(500),
+        &commented(501),
+        "501 lines",
+    );
 }
 
 #[test]
