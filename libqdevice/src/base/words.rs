@@ -15,8 +15,10 @@ macro_rules! words {
         $(#[$meta:meta])*
         $vis:vis enum $name:ident {
             $(
-                #[doc = $meaning:literal]
-                $(#[$attribute:meta])*
+                $(#[doc = $meaning:literal])+
+                // A pattern for any attribute would also match the lines above. `$never` is always
+                // absent, and only lets the output repeat this part.
+                $(#[default $($never:lifetime)?])?
                 $variant:ident = $word:literal $(, $text:literal)*;
             )+
             $( _ => $unknown:ident $(, $unknown_text:literal)*; )?
@@ -26,7 +28,12 @@ macro_rules! words {
         #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
         #[derive(serde::Serialize, serde::Deserialize)]
         $vis enum $name {
-            $( #[doc = $meaning] $(#[$attribute])* #[serde(rename = $word)] $variant, )+
+            $(
+                $(#[doc = $meaning])+
+                $(#[default $($never)?])?
+                #[serde(rename = $word)]
+                $variant,
+            )+
             $(
                 /// A word that only a later release knows. Daemons never write it.
                 #[serde(other, rename = "unknown")]
@@ -39,7 +46,7 @@ macro_rules! words {
             pub const ALL: [Self; [$($word),+].len()] = [$(Self::$variant),+];
 
             /// Word and meaning of each variant. The meaning starts with a space.
-            pub const TABLE: &'static [(&'static str, &'static str)] = &[$( ($word, $meaning) ),+];
+            pub const TABLE: &'static [(&'static str, &'static str)] = &[$( ($word, concat!($($meaning),+)) ),+];
 
             /// Returns the word of this variant.
             pub const fn word(self) -> &'static str {

@@ -140,5 +140,5 @@ down)
   [ "${2:-}" = --wipe ] && rm -rf "${SB_DIR:?}/${name:?}"
   true
   ;;
-*) sed -n '2,15p' "$0"; exit 64 ;;
+*) sed -n '2,/^set /{/^#/p}' "$0"; exit 64 ;;
 esac

@@ -76,7 +76,7 @@ downgrades_only_what_is_installed() {
     give "$(ours qnetd)" "$(ours qdevice)"
     check "the node has a later version" sh_inside 'cd /root && dpkg-deb -R give/corosync-qdevice*.deb later &&
         sed -i "s/^Version: .*/&+later/" later/DEBIAN/control && dpkg-deb -Znone -b later later.deb && dpkg -i later.deb'
-    command=$(sed -n 's/^To downgrade.*`apt install \([^`]*\)`.*/\1/p' "$here/../../docs/reference/packages.md")
+    command=$(sed -n 's/.*`apt install \([^`]*--allow-downgrades[^`]*\)`.*/\1/p' "$here/../../docs/reference/packages.md")
     check "the documented command runs" sh_inside "cd /root/give && apt-get install -y $command"
     check "the node has the earlier version" lacks later inside dpkg-query -W corosync-qdevice
     check "and no arbiter" fails inside test -e /usr/bin/corosync-qnetd
