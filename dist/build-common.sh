@@ -18,7 +18,8 @@ as_root() {
     fi
 }
 
-# Changes to the top of the clone. Sets $destination to the directory of the caller, and $oldest_rust.
+# Changes to the top of the clone. Sets $destination to the directory of the caller, and
+# $oldest_rust.
 enter_clone() {
     destination=$PWD
     [ -w "$destination" ] || fail "cannot write the packages to $destination. Run this in another directory"
@@ -34,7 +35,8 @@ is_new_enough() { # PROGRAM
     printf '%s\n' "$oldest_rust" "${version#* }" | sort -V -C
 }
 
-# Prints the directory of a suitable cargo and rustc, preferably those of the distribution. Fails if there is none.
+# Prints the directory of a suitable cargo and rustc, preferably those of the distribution. Fails if
+# there is none.
 find_rust() ( # TARGET, which is empty for this machine
     export RUSTUP_AUTO_INSTALL=0
     caller_home=$(getent passwd "${SUDO_USER:-$(id -u)}" | cut -d : -f 6)
@@ -52,7 +54,8 @@ find_rust() ( # TARGET, which is empty for this machine
     return 1
 )
 
-# Ends with the command that installs a newer Rust. The distribution's compiler would conflict with its package of rustup.
+# Ends with the command that installs a newer Rust. The distribution's compiler would conflict with
+# its package of rustup.
 fail_without_rust() { # COMMAND_OF_DISTRIBUTION [TARGET]
     if command -v rustup >/dev/null; then
         fix="rustup toolchain install stable${2:+ --target $2}"
@@ -62,7 +65,8 @@ fail_without_rust() { # COMMAND_OF_DISTRIBUTION [TARGET]
     fail "the build needs Rust $oldest_rust or newer${2:+ for $2}. Fix: $fix"
 }
 
-# The headers of a library need its exact version, so they can bring an update of OpenSSL or the C library.
+# The headers of a library need its exact version, so they can bring an update of OpenSSL or the C
+# library.
 announce_upgrades() { # PACKAGES
     [ -n "$1" ] || return 0
     echo "Note: the build dependencies will also upgrade these packages: $1"

@@ -1,5 +1,6 @@
 # shellcheck shell=bash
-# The clean Debian 12 in which a release or a repository is built. The scripts beside this file and the trials source it.
+# The clean Debian 12 in which a release or a repository is built. The scripts beside this file and
+# the trials source it.
 
 unset CDPATH
 dist=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
@@ -11,8 +12,9 @@ refuse_directory() { # DIRECTORY FIX
     exit 1
 }
 
-# require_own DIRECTORY: exits unless these scripts may replace an output directory. They may if it is disposable, or if an earlier run
-# with the same WORK has written to it and all its files have names that these scripts use.
+# require_own DIRECTORY: exits unless these scripts may replace an output directory. They may if it
+# is disposable, or if an earlier run with the same WORK has written to it and all its files have
+# names that these scripts use.
 require_own() {
     local path others names='build(-arm64|-armhf)?\.log|key\.asc|SHA256SUMS(\.asc)?|apt(/InRelease|/Packages(\.xz)?)?|rpm(/repodata(/.*)?)?'
     names+='|(apt/|rpm/)?corosync-q[^/]*\.(deb|rpm|changes|buildinfo|tar\.xz|cdx\.json|(oci|docker-[a-z0-9]*)\.tar)'
@@ -38,7 +40,8 @@ arms='arm64 armhf'
 
 say() { printf '\n== %s\n' "$*"; }
 
-# with_progress LOG COMMAND...: runs a long command with its output in a file, and shows the last line twice a minute.
+# with_progress LOG COMMAND...: runs a long command with its output in a file, and shows the last
+# line twice a minute.
 with_progress() {
     local log=$1 begin=$SECONDS ticker status=0
     shift
@@ -79,11 +82,13 @@ build_root() {
     done
     echo "$list" >"$work/build-root.made"
 }
-# bootstrap SUITE FOLDER OPTION...: runs mmdebstrap with the mirrors of this machine, or else with its own.
+# bootstrap SUITE FOLDER OPTION...: runs mmdebstrap with the mirrors of this machine, or else with
+# its own.
 bootstrap() {
     local mirrors
     mapfile -t mirrors < <("$dist/sources" "$1")
-    # It mounts parts of this machine's /dev in the root, and they must not stay there if it is killed.
+    # It mounts parts of this machine's /dev in the root, and they must not stay there if it is
+    # killed.
     unshare -m mmdebstrap --mode=root --dpkgopt=force-unsafe-io --components=main "${@:3}" "$1" "$2" "${mirrors[@]}" </dev/null
 }
 # in_build_root COMMAND...: runs a command there, without a network. No process is left behind.

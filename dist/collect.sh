@@ -1,7 +1,9 @@
 #!/bin/bash
-# collect.sh TARBALL FILES [OPTION...]: puts the Debian packages into FILES/apt, and rpm packages of the same programs into FILES/rpm.
+# collect.sh TARBALL FILES [OPTION...]: puts the Debian packages into FILES/apt, and rpm packages of
+# the same programs into FILES/rpm.
 #
-# dist/build-in-root must have built the Debian packages from TARBALL. The options are for rpmbuild. dist/sign makes repositories of the folders.
+# dist/build-in-root must have built the Debian packages from TARBALL. The options are for rpmbuild.
+# dist/sign makes repositories of the folders.
 set -eu
 tarball=$(readlink -f "$1") files=$2
 shift 2

@@ -1,8 +1,9 @@
 #!/bin/bash
-# release.sh TARBALL BILL FILES: puts everything that a release publishes into the folder FILES. dist/sign comes next.
+# release.sh TARBALL BILL FILES: puts everything that a release publishes into the folder FILES.
+# dist/sign comes next.
 #
-# TARBALL and BILL are the source and its bill of materials. rpm packages and the container get the programs of
-# the Debian packages, which dist/build-in-root has built in the same root.
+# TARBALL and BILL are the source and its bill of materials. rpm packages and the container get the
+# programs of the Debian packages, which dist/build-in-root has built in the same root.
 set -eu
 tarball=$(readlink -f "$1") bill=$(readlink -f "$2") files=$3
 # shellcheck source=dist/build-root.sh
@@ -31,7 +32,8 @@ name=$(basename files/*.tar.xz .tar.xz)
 name=corosync-qnetd-${name#corosync-qdevice-}
 tag=org.opencontainers.image.ref.name
 archive() { tar --sort=name --owner=0 --group=0 --numeric-owner -C "$1" -c .; }
-# Docker's classic image store reads only manifest.json, which cannot offer a choice of processors under one name.
+# Docker's classic image store reads only manifest.json, which cannot offer a choice of processors
+# under one name.
 docker_archive() { # PROCESSOR
     manifest=$(jq -r --arg tag $tag --arg name "$1" '.manifests[] | select(.annotations[$tag] == $name).digest[7:]' oci/index.json)
     rm -rf docker

@@ -106,8 +106,8 @@ async fn connect_all(
 
 type Client = Framed<SslStream<TcpStream>>;
 
-/// Connects a client over TLS and waits for the reply to an echo request. The server replies only after it has checked
-/// the client's certificate.
+/// Connects a client over TLS and waits for the reply to an echo request. The server replies only
+/// after it has checked the client's certificate.
 async fn client(context: SslContext, address: SocketAddr) -> Result<Client> {
     let stream = TcpStream::connect(address).await.context("connect")?;
     stream.set_nodelay(true)?;

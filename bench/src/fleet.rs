@@ -12,7 +12,8 @@ use std::collections::BinaryHeap;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
-/// Simulated clusters of two nodes. One thread runs all of them, to leave most of the CPU to the server.
+/// Simulated clusters of two nodes. One thread runs all of them, to leave most of the CPU to the
+/// server.
 pub(crate) struct Fleet {
     pub(crate) members: Vec<Member>,
     /// Response times of heartbeats since the list was last cleared.
@@ -277,7 +278,8 @@ impl Fleet {
     }
 }
 
-/// Returns the source address of a member. Only 200 members share an address, so that ports do not run out.
+/// Returns the source address of a member. Only 200 members share an address, so that ports do not
+/// run out.
 pub(crate) fn source(index: usize) -> SocketAddr {
     let host = u16::try_from(index / 200 + 1).unwrap_or(u16::MAX);
     let [high, low] = host.to_be_bytes();

@@ -35,7 +35,8 @@ struct Kind {
     behaviour: Behaviour,
     name: &'static str,
     count: usize,
-    /// Additional settings of our server. The C server does not have them and is not measured with this group.
+    /// Additional settings of our server. The C server does not have them and is not measured with
+    /// this group.
     settings: Option<&'static str>,
 }
 
@@ -43,7 +44,8 @@ const KINDS: [Kind; 5] = [
     Kind::of(Behaviour::HalfOpen, "half-open", 1000, None),
     Kind::of(Behaviour::Drip, "drips", 100, None),
     Kind::of(Behaviour::NeverRead, "never-readers", 100, None),
-    // By default the request quota limits the memory that these clients use. This group tests the memory limit alone.
+    // By default the request quota limits the memory that these clients use. This group tests the
+    // memory limit alone.
     Kind::of(
         Behaviour::NeverRead,
         "never-readers without quota and with 8 MiB for all",
@@ -69,7 +71,8 @@ impl Kind {
     }
 }
 
-/// Measures how hostile clients affect normal clients. Fails if our server exits, or stops serving normal clients.
+/// Measures how hostile clients affect normal clients. Fails if our server exits, or stops serving
+/// normal clients.
 ///
 /// `hostile_clients` selects the groups of hostile clients: their names start with this text.
 pub(crate) fn measure(

@@ -1,4 +1,5 @@
-//! Measures normal load: connecting, heartbeats, partitions, listing all clusters, and a server restart.
+//! Measures normal load: connecting, heartbeats, partitions, listing all clusters, and a server
+//! restart.
 
 use crate::bus;
 use crate::clock::{self, MILLISECOND, Micros, SECOND, number};
@@ -22,7 +23,8 @@ pub(crate) struct Load {
 }
 
 impl Load {
-    /// Measures a program once. All clients connect at the same time, so the server has a long listen backlog.
+    /// Measures a program once. All clients connect at the same time, so the server has a long
+    /// listen backlog.
     pub(crate) fn measure(self, program: &Program, figures: &mut Figures) -> Result<()> {
         let server = Server::plain(program, BACKLOG)?;
         let mut note = |name: &str, value| figures.add(name, self.clients, program.name, value);

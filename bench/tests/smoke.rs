@@ -11,7 +11,8 @@ use std::time::Duration;
 /// The benchmark does not start without the server that it compares with.
 const C_SERVER: &str = "/usr/bin/corosync-qnetd";
 
-/// Returns the path of our server in the build directory. Skips the test if the C server is missing.
+/// Returns the path of our server in the build directory. Skips the test if the C server is
+/// missing.
 fn server() -> Option<PathBuf> {
     if test_support::skip::without(&[C_SERVER]) {
         return None;
@@ -84,7 +85,8 @@ fn killed_benchmark_leaves_no_server() {
     if test_support::skip::without(&[C_SERVER]) {
         return;
     }
-    // This server keeps the benchmark's output open while it runs, and never reports that it is ready.
+    // This server keeps the benchmark's output open while it runs, and never reports that it is
+    // ready.
     let folder = tempfile::tempdir().unwrap();
     let server = folder.path().join("server");
     let script = "#!/bin/sh\necho started\nexec sleep 60\n";

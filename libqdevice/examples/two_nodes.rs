@@ -1,7 +1,8 @@
 //! Example that runs the state machine of the server without sockets and without a clock.
 //!
-//! Two nodes lose the connection to each other and find each other again. The example passes their messages to the
-//! server and prints its notices. Run it with `cargo run -p libqdevice --example two_nodes`.
+//! Two nodes lose the connection to each other and find each other again. The example passes their
+//! messages to the server and prints its notices. Run it with
+//! `cargo run -p libqdevice --example two_nodes`.
 
 use libqdevice::base::{NodeId, NodeList, RingId, Time};
 use libqdevice::server::{Action, Event, PeerId, Server, ServerConfig};
@@ -55,7 +56,8 @@ fn say(server: &mut Server, node: u32, message: Message) {
     );
 }
 
-/// Passes an event to the server and prints the resulting notices. Confirms every vote that the server sends.
+/// Passes an event to the server and prints the resulting notices. Confirms every vote that the
+/// server sends.
 fn happen(server: &mut Server, event: Event) {
     let mut actions = Vec::new();
     server.handle(Time::default(), event, &mut actions);

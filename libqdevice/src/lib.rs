@@ -11,19 +11,21 @@
 //! words      base
 //! ```
 //!
-//! A module uses only modules in the rows below it, and none in the same row. So `server` and `client` do not depend
-//! on each other. `cargo xtask gates` checks this rule.
+//! A module uses only modules in the rows below it, and none in the same row. So `server` and
+//! `client` do not depend on each other. `cargo xtask gates` checks this rule.
 //!
-//! Both state machines have the same three methods. `handle` takes the time and an event and appends actions.
-//! `handle_timeout` does the same when a deadline has passed, and `next_deadline` returns that deadline.
+//! Both state machines have the same three methods. `handle` takes the time and an event and
+//! appends actions. `handle_timeout` does the same when a deadline has passed, and `next_deadline`
+//! returns that deadline.
 //! The driver (daemon, simulator or test) performs the actions in order.
 //!
 //! Read in this order: `base`, `wire::Message`, `server::Event`, `vote::Judge`, `client::Node`.
 //!
 //! # Stability
 //!
-//! Later releases stay compatible with programs that use `base`, `wire`, and the events, actions and methods of the machines in
-//! `server` and `client`, as `examples/two_nodes.rs` does. Everything else serves the programs of this repository and may change.
+//! Later releases stay compatible with programs that use `base`, `wire`, and the events, actions
+//! and methods of the machines in `server` and `client`, as `examples/two_nodes.rs` does.
+//! Everything else serves the programs of this repository and may change.
 #![cfg_attr(not(feature = "certs"), forbid(unsafe_code))]
 
 pub mod base;

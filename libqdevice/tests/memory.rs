@@ -1,5 +1,5 @@
-//! Memory that the server core needs per client. The daemon also needs a task, a queue and a socket: see
-//! `bench`.
+//! Memory that the server core needs per client. The daemon also needs a task, a queue and a
+//! socket: see `bench`.
 
 use libqdevice::base::{NodeId, NodeList, RingId, Time, Vote};
 use libqdevice::server::{Action, Event, PeerId, Server, ServerConfig};

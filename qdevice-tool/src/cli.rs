@@ -42,7 +42,8 @@ pub(crate) enum Command {
         /// Give up after this many seconds
         #[arg(default_value_t = 60)]
         seconds: u64,
-        /// Wait until the cluster can survive the loss of any one host, so that it is safe to reboot the next
+        /// Wait until the cluster can survive the loss of any one host, so that it is safe to
+        /// reboot the next
         #[arg(long)]
         safe: bool,
     },

@@ -1,4 +1,5 @@
-//! The options of the C tool and of earlier releases. [`cli`](crate::cli) has the commands that they stand for.
+//! The options of the C tool and of earlier releases. [`cli`](crate::cli) has the commands that
+//! they stand for.
 
 use libqdevice::io::options::{Given, flag, program, valued_word, word};
 use libqdevice::ipc::Command;

@@ -1,4 +1,5 @@
-//! The command `force-quorum`: the device casts its vote although nodes are down and no arbiter answers.
+//! The command `force-quorum`: the device casts its vote although nodes are down and no arbiter
+//! answers.
 
 use crate::outcome::{self, problem};
 use crate::setup::{NewVote, check_earlier_arbiters};

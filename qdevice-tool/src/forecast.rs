@@ -107,7 +107,8 @@ fn sentences(names: &NodeNames, forecast: &Forecast) -> Vec<String> {
         .collect()
 }
 
-/// Describes what does not work already, and the failures that must not follow. `None` if everything works.
+/// Describes what does not work already, and the failures that must not follow. `None` if
+/// everything works.
 fn now(names: &NodeNames, forecast: &Forecast) -> Option<String> {
     let health = &forecast.health.as_ref()?.finding;
     let remedy = health.remedy.as_ref()?;

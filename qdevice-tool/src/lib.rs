@@ -1,4 +1,5 @@
-//! `corosync-qdevice-tool`: shows and manages the quorum device of this node. [C: corosync-qdevice-tool.c]
+//! `corosync-qdevice-tool`: shows and manages the quorum device of this node. [C:
+//! corosync-qdevice-tool.c]
 
 mod cli;
 mod command_line;
@@ -41,7 +42,8 @@ use tool_common::tool::Exit;
 pub fn run(args: impl IntoIterator<Item = OsString>, votequorum: Votequorum) -> ExitCode {
     let socket = QdeviceSettings::default().local_socket_file;
     let args: Vec<OsString> = args.into_iter().collect();
-    // Only the certificate program of the same package makes this call, so neither help nor completions offer it.
+    // Only the certificate program of the same package makes this call, so neither help nor
+    // completions offer it.
     if args.get(1).is_some_and(|first| first == "--for-certutil") {
         let context = Context {
             tool: Command::TOOL,

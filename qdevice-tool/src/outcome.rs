@@ -7,7 +7,8 @@ use std::thread;
 use std::time::Duration;
 use tool_common::answer::{Failed, Source};
 
-/// Returns the first status that `is_final`, or the last one within the time that the daemon and its arbiter may need.
+/// Returns the first status that `is_final`, or the last one within the time that the daemon and
+/// its arbiter may need.
 #[expect(
     clippy::disallowed_methods,
     reason = "the conditions are states, and not all of them have an event"

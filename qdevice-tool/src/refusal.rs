@@ -5,7 +5,8 @@ use libqdevice::client::ClientConfig;
 use libqdevice::report::fix::{IntoFix, Place, Step, by_hand};
 use tool_common::problem::Problem;
 
-/// Returns a problem whose fix the doctor can propose in place of the command. It ends with a repetition of the command.
+/// Returns a problem whose fix the doctor can propose in place of the command. It ends with a
+/// repetition of the command.
 pub(crate) fn refusal(reason: impl Into<String>, fix: impl IntoFix) -> Problem {
     let reason = reason.into();
     let mut fix = fix.into();
@@ -15,7 +16,8 @@ pub(crate) fn refusal(reason: impl Into<String>, fix: impl IntoFix) -> Problem {
     Problem { reason, fix }
 }
 
-/// Returns the [`refusal`] in an error. Any other error becomes the reason of a new one, also with a fix of its own.
+/// Returns the [`refusal`] in an error. Any other error becomes the reason of a new one, also with
+/// a fix of its own.
 pub(crate) fn refusal_of(error: anyhow::Error) -> Problem {
     let repeats = |step: &Step| matches!(step, Step::Again | Step::AgainOnEveryNode);
     match error.downcast_ref::<Problem>() {
@@ -37,7 +39,8 @@ pub(crate) fn enrol(config: &ClientConfig, place: Place) -> Step {
     }
 }
 
-/// Returns the arguments for a token of this cluster. With another name of the server in it, `join` would change the arbiter.
+/// Returns the arguments for a token of this cluster. With another name of the server in it, `join`
+/// would change the arbiter.
 pub(crate) fn token_words(config: &ClientConfig) -> [String; 3] {
     let servers = config.each_server();
     let host = servers.first().map_or(&config.host, |first| &first.host);

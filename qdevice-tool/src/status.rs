@@ -253,7 +253,8 @@ impl Summary {
     }
 }
 
-/// Returns the first problem. Without one, a daemon that sends no report is worth a line: it is the C program.
+/// Returns the first problem. Without one, a daemon that sends no report is worth a line: it is the
+/// C program.
 fn worst_finding(situation: &Situation, diagnosis: &Diagnosis) -> Option<Finding> {
     let silence = situation.silence.as_ref();
     let of_c_daemon = silence.filter(|finding| finding.severity == Severity::Ok);

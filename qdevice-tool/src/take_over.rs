@@ -88,7 +88,8 @@ pub(crate) fn run(context: &Context, votequorum: Votequorum, options: ChangeOpti
     })
 }
 
-/// Whether a command has changed the arbiters beside a C program, and waits for nodes that are down. The daemon cannot end that wait.
+/// Whether a command has changed the arbiters beside a C program, and waits for nodes that are
+/// down. The daemon cannot end that wait.
 fn waits_for_absent_nodes(status: &DeviceReport) -> bool {
     check_take_over(status) == Err(NoTakeOver::Joining)
         && !status.absent().is_empty()

@@ -1,4 +1,5 @@
-//! Finds timeouts of the device that do not fit together. The doctor and the commands share these rules.
+//! Finds timeouts of the device that do not fit together. The doctor and the commands share these
+//! rules.
 
 use libqdevice::base::{Millis, vote_times};
 use libqdevice::client::{ClientConfig, HeuristicsMode};
@@ -68,7 +69,8 @@ pub(crate) fn of_config(config: &ClientConfig) -> Vec<Misfit> {
         .collect()
 }
 
-/// Finds a slow link, on which the arbiter gives up a dead node only after votequorum has stopped waiting for the vote.
+/// Finds a slow link, on which the arbiter gives up a dead node only after votequorum has stopped
+/// waiting for the vote.
 pub(crate) fn of_slow_link(report: &DeviceReport, view: &QuorumView) -> Option<Misfit> {
     let ring = view.token_ms? + view.consensus_ms?;
     let corosync = ring + report.sync_timeout_ms;

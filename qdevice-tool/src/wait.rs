@@ -70,7 +70,8 @@ struct Report<'a> {
     missing: &'a [String],
 }
 
-/// Waits until `check` finds no problem, at most for `limit`. Returns a line for each problem that remains.
+/// Waits until `check` finds no problem, at most for `limit`. Returns a line for each problem that
+/// remains.
 #[expect(
     clippy::disallowed_methods,
     reason = "votequorum does not report changes of the devices of other nodes"
@@ -79,7 +80,8 @@ fn wait(limit: Duration, mut check: impl FnMut() -> Vec<String>) -> Vec<String> 
     let started = clock::now();
     let time_left = || limit.saturating_sub(Duration::from_millis(clock::now().since(started)));
     loop {
-        // A slow source gets all the time that is left. One that hangs must not keep a script much beyond its limit.
+        // A slow source gets all the time that is left. One that hangs must not keep a script much
+        // beyond its limit.
         let time = Millis(time_left().as_millis().try_into().unwrap_or(u32::MAX));
         let missing = deadline::within(time.max(deadline::DOCTOR), &mut check);
         let left = time_left();

@@ -6,7 +6,8 @@ use libqdevice::report::fix::{Fix, Step};
 
 /// Explains that the votes of the device can end the wait in place of a missing node.
 ///
-/// It is not a warning, because many clusters want a single node to start, and their monitoring must stay quiet.
+/// It is not a warning, because many clusters want a single node to start, and their monitoring
+/// must stay quiet.
 pub(crate) fn note(conf: &CorosyncConf, file: ConfFile) -> Option<String> {
     let votes = conf.votes();
     let all = votes.node_votes() + votes.device_votes();

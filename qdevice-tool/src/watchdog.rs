@@ -1,7 +1,7 @@
 //! The rule for a quorum device beside SBD. The commands and the doctor share it.
 //!
-//! corosync may wait for the device for `sync_timeout`. With a shorter watchdog timeout, sbd does not trust the quorum at all.
-//! [sbd: `sbd_cpg_membership_health_update` in src/sbd-cluster.c]
+//! corosync may wait for the device for `sync_timeout`. With a shorter watchdog timeout, sbd does
+//! not trust the quorum at all. [sbd: `sbd_cpg_membership_health_update` in src/sbd-cluster.c]
 
 use crate::site::{Known, Sbd, Watchdog};
 use libqdevice::base::Millis;
@@ -16,7 +16,8 @@ pub(crate) struct Shortfall {
     pub(crate) fix: Fix,
 }
 
-/// Compares a watchdog of this sbd with the time for which corosync waits for the device. `None` if they fit.
+/// Compares a watchdog of this sbd with the time for which corosync waits for the device. `None` if
+/// they fit.
 pub(crate) fn shortfall(
     sbd: &Sbd,
     watchdog: &Known<Watchdog>,

@@ -1,7 +1,7 @@
 //! D-Bus service `org.corosync.Qdevice1`, described in docs/reference/dbus.md and dist/dbus.
 //!
-//! The service makes no decisions. It reads the report of the daemon when somebody asks and after events. It passes requests
-//! to the hub.
+//! The service makes no decisions. It reads the report of the daemon when somebody asks and after
+//! events. It passes requests to the hub.
 
 use crate::earlier_arbiters::check_lost;
 use crate::event_publisher::HubRequest;

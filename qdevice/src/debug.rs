@@ -9,7 +9,8 @@ pub(crate) struct DebugSwitch<'a> {
     log: &'a Log,
     /// Whether `-d` was given, which overrides corosync.conf.
     forced: bool,
-    /// Warnings about the configuration that were logged last. They are logged again only if they change.
+    /// Warnings about the configuration that were logged last. They are logged again only if they
+    /// change.
     notices: Vec<Notice>,
 }
 

@@ -1,6 +1,8 @@
-//! Checks that the arbiters are lost before a caller on D-Bus overrules them, as `corosync-qdevice-tool force-quorum` does.
+//! Checks that the arbiters are lost before a caller on D-Bus overrules them, as
+//! `corosync-qdevice-tool force-quorum` does.
 //!
-//! The node's own connections do not show that: an arbiter may reject this node, and still give its vote to the other half.
+//! The node's own connections do not show that: an arbiter may reject this node, and still give its
+//! vote to the other half.
 
 use crate::probe::replies;
 use libqdevice::wire::{Message, PreInit};
@@ -51,5 +53,6 @@ async fn answers(host: String, port: u16, preinit: Vec<u8>) -> bool {
     attempts.join_all().await.contains(&true)
 }
 
-/// Time limit of the lookup, the connection and the reply. Together they stay below the 25 s after which D-Bus clients give up.
+/// Time limit of the lookup, the connection and the reply. Together they stay below the 25 s after
+/// which D-Bus clients give up.
 const STEP_TIMEOUT: Duration = Duration::from_secs(5);

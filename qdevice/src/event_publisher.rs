@@ -8,7 +8,8 @@ use tokio::sync::oneshot;
 /// Publishes the client's events and receives requests to the hub.
 pub(crate) type EventPublisher = notify::EventPublisher<DeviceEventBuilder>;
 
-/// Creates the publisher, with the problems and the mail that the last process has left in the returned file.
+/// Creates the publisher, with the problems and the mail that the last process has left in the
+/// returned file.
 pub(crate) fn start(
     config: &ClientConfig,
     settings: &QdeviceSettings,

@@ -6,7 +6,8 @@ use libqdevice::io::log::tell_of;
 use libqdevice::report::checks::Severity;
 use libqdevice::report::{Code, Health, HealthState};
 
-/// Logs a problem once, and its end. The tracker of the alarms determines when a problem has lasted long enough.
+/// Logs a problem once, and its end. The tracker of the alarms determines when a problem has lasted
+/// long enough.
 #[derive(Debug, Default)]
 pub(crate) struct HealthLog {
     /// Last logged problem. `None` while the log knows of none.
@@ -62,7 +63,8 @@ impl HealthLog {
     }
 }
 
-/// Ignores the text, which may change with every attempt to connect, and the fix of a slow link, which follows every measurement.
+/// Ignores the text, which may change with every attempt to connect, and the fix of a slow link,
+/// which follows every measurement.
 fn is_same(one: &Health, other: &Health) -> bool {
     let old = &one.finding;
     let new = &other.finding;
@@ -71,7 +73,8 @@ fn is_same(one: &Health, other: &Health) -> bool {
         && (old.remedy == new.remedy || new.code == Code::SlowLink)
 }
 
-/// Logs an announced change of health. The lines of [`HealthLog`] already warn of the problems of this node.
+/// Logs an announced change of health. The lines of [`HealthLog`] already warn of the problems of
+/// this node.
 pub(crate) fn log_level(event: &Event) {
     if event.kind == EventKind::HealthChanged {
         let facts = Facts {
@@ -99,7 +102,8 @@ mod tests {
     use libqdevice::report::checks::Finding;
     use libqdevice::report::fix::by_hand;
 
-    /// Returns the seconds at which the log gets a line. The states follow each other every 4 s, and settle after 10 s.
+    /// Returns the seconds at which the log gets a line. The states follow each other every 4 s,
+    /// and settle after 10 s.
     fn logged(states: &[HealthState]) -> Vec<u64> {
         let mut log = HealthLog::default();
         let mut is_news = |second: u64, state| {

@@ -1,4 +1,5 @@
-//! Lets a healthy node skip its diagnosis while it only exchanges echoes. The diagnosis costs more CPU time than they do.
+//! Lets a healthy node skip its diagnosis while it only exchanges echoes. The diagnosis costs more
+//! CPU time than they do.
 
 use libqdevice::base::{Millis, Time};
 use libqdevice::client::{Action, Event, Link};

@@ -44,7 +44,8 @@ pub(crate) enum Answer {
     TakeOverAttached,
     /// The node must force its vote. The reply is empty.
     ForceQuorum,
-    /// The node must force its vote, unless the connection ends first. It stays open until the client closes it.
+    /// The node must force its vote, unless the connection ends first. It stays open until the
+    /// client closes it.
     ForceQuorumAttached,
 }
 
@@ -53,7 +54,8 @@ pub(crate) fn answer(state: State<'_>, line: &[u8]) -> Answer {
     let reply = match QdeviceRequest::parse(line) {
         Ok(QdeviceRequest::Status(verbosity)) => {
             let mut text = client::servers_text(state.node, verbosity, &clock::wall_text);
-            // The lines of the C program would not show that a connected server does not count, or replies too late.
+            // The lines of the C program would not show that a connected server does not count, or
+            // replies too late.
             let report = report(state);
             let is_too_slow = report
                 .all_servers()

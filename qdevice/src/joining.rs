@@ -1,4 +1,5 @@
-//! The file with which `corosync-qdevice-tool join` lets the node wait for the others. The node decides how long.
+//! The file with which `corosync-qdevice-tool join` lets the node wait for the others. The node
+//! decides how long.
 
 use libqdevice::client::JOINING_FILE;
 use libqdevice::io::log::tell;

@@ -100,7 +100,8 @@ impl KeySource {
         Follower::begin(dir, Side::Node, Arc::new(load))
     }
 
-    /// Returns keys that trust no server. As in the C program, `tls: on` then works with a server that has no TLS.
+    /// Returns keys that trust no server. As in the C program, `tls: on` then works with a server
+    /// that has no TLS.
     fn without_authority(&self, error: &CertError) -> Result<Loaded<NodeKeys>, CertError> {
         tell!(
             Warning,

@@ -15,8 +15,8 @@ use std::path::{Path, PathBuf};
 use tokio::task::{JoinHandle, spawn_blocking};
 use tokio::time::timeout;
 
-/// Contents of the file that stores the server ids and the agreement. The file is written on a separate thread, so that a slow disk cannot
-/// delay a vote.
+/// Contents of the file that stores the server ids and the agreement. The file is written on a
+/// separate thread, so that a slow disk cannot delay a vote.
 pub(crate) struct LastServers {
     list: client::LastServers,
     /// `None` if the file is disabled.
@@ -56,7 +56,8 @@ impl LastServers {
         }
     }
 
-    /// Records this node's addresses. Discards the stored servers and agreement if the file was written by a node with entirely different addresses.
+    /// Records this node's addresses. Discards the stored servers and agreement if the file was
+    /// written by a node with entirely different addresses.
     pub(crate) fn bind(&mut self, cmap: &CmapSnapshot, node: NodeId) {
         let before = self.list.clone();
         if self.list.bind(cmap, node) {
@@ -96,7 +97,8 @@ impl LastServers {
         self.list.id(host)
     }
 
-    /// Returns the stored agreement, or `None` if the file is disabled, in which case the node must not take part in the agreement.
+    /// Returns the stored agreement, or `None` if the file is disabled, in which case the node must
+    /// not take part in the agreement.
     pub(crate) fn agreement(&self) -> Option<StoredAgreement> {
         let stored = self.list.agreement.clone().unwrap_or_default();
         self.path.is_some().then_some(stored)
@@ -139,7 +141,8 @@ impl LastServers {
         self.writing = Some((task, change));
     }
 
-    /// Waits until an agreement has been written to disk, and returns whether the write succeeded. This method is cancel safe.
+    /// Waits until an agreement has been written to disk, and returns whether the write succeeded.
+    /// This method is cancel safe.
     pub(crate) async fn agreement_stored(&mut self) -> bool {
         loop {
             let Some((task, change)) = &mut self.writing else {

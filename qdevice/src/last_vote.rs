@@ -13,21 +13,24 @@ pub(crate) struct LastVote {
 }
 
 impl LastVote {
-    /// Records the result of a poll. If the poll failed, returns the event that reports the failure to the node.
+    /// Records the result of a poll. If the poll failed, returns the event that reports the failure
+    /// to the node.
     pub(crate) fn record(&mut self, poll: Poll, result: Result<(), CsError>) -> Option<Event> {
         self.accepted = result.is_ok().then_some(poll);
         result.err().map(|error| failed_cast(poll, error))
     }
 
-    /// Records the result of repeating the last poll. If the poll failed, returns the event that reports the failure to the node.
+    /// Records the result of repeating the last poll. If the poll failed, returns the event that
+    /// reports the failure to the node.
     pub(crate) fn settle(&mut self, result: Result<(), CsError>) -> Option<Event> {
         self.accepted.and_then(|poll| self.record(poll, result))
     }
 
-    /// Removes a repeated poll from `actions` and returns it. A poll is only removed if it equals the last accepted poll, and no other action
-    /// depends on its result.
+    /// Removes a repeated poll from `actions` and returns it. A poll is only removed if it equals
+    /// the last accepted poll, and no other action depends on its result.
     ///
-    /// Such a poll only keeps the device alive, so the daemon saves a wakeup by not waiting for the result.
+    /// Such a poll only keeps the device alive, so the daemon saves a wakeup by not waiting for the
+    /// result.
     pub(crate) fn take_repeated(&self, actions: &mut Vec<(usize, Action)>) -> Option<Poll> {
         let accepted = self.accepted?;
         let Poll { ring, vote } = accepted;

@@ -1,4 +1,5 @@
-//! File with the vote that a process leaves in votequorum for the next one. It is beside the lock file.
+//! File with the vote that a process leaves in votequorum for the next one. It is beside the lock
+//! file.
 
 use libqdevice::client::LeftVote;
 use libqdevice::io::log::tell;

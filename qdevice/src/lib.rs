@@ -1,7 +1,7 @@
 //! The `corosync-qdevice` daemon: asks an arbiter for a vote and casts it in the local corosync.
 //!
-//! All decisions are made by [`libqdevice::client`]. This crate passes events to it and performs its actions.
-//! Start reading at [`run`] and `start`, then `hub`.
+//! All decisions are made by [`libqdevice::client`]. This crate passes events to it and performs
+//! its actions. Start reading at [`run`] and `start`, then `hub`.
 
 pub mod cli;
 pub mod corosync;

@@ -54,14 +54,16 @@ pub(crate) struct Link {
     /// Running name lookup. It may take longer than an attempt to connect, so the next attempt uses
     /// it too.
     lookup: Option<JoinHandle<io::Result<Vec<SocketAddr>>>>,
-    /// Address to try first in the next attempt. Only once, because that server may refuse this node.
+    /// Address to try first in the next attempt. Only once, because that server may refuse this
+    /// node.
     preferred: Option<SocketAddr>,
     /// `None` without a connection.
     probe: Option<Probe>,
     /// Whether the last event has reported another way to the server.
     has_other_way: bool,
-    /// Connection that the node has left for another way. It stays open until the server has replaced it, because the server
-    /// takes a node that closes its connection for dead, and may give its vote to others.
+    /// Connection that the node has left for another way. It stays open until the server has
+    /// replaced it, because the server takes a node that closes its connection for dead, and may
+    /// give its vote to others.
     abandoned: Option<Framed<Transport>>,
     /// Identity from the TLS handshake, until it is reported.
     certified: Option<u64>,
@@ -494,7 +496,8 @@ mod tests {
         link.target.name.pin(&addresses);
     }
 
-    /// Connects a link to the first address, and sends PREINIT and an echo request. Returns the server's side.
+    /// Connects a link to the first address, and sends PREINIT and an echo request. Returns the
+    /// server's side.
     async fn late_echo(listeners: &[TcpListener]) -> (Link, Framed<TcpStream>) {
         let port = listeners[0].local_addr().unwrap().port();
         let mut link = link(port);

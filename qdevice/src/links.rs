@@ -19,7 +19,8 @@ impl Links {
         &mut self.0[server]
     }
 
-    /// Adds a connection for each new server. The servers of a node have the same port and settings.
+    /// Adds a connection for each new server. The servers of a node have the same port and
+    /// settings.
     pub(crate) fn add_missing(&mut self, node: &Node) {
         for host in node.hosts().skip(self.0.len()) {
             let link = self.0[0].to_other(host);
@@ -27,7 +28,8 @@ impl Links {
         }
     }
 
-    /// Lets each link that has reached another server than the agreed one look for the arbiter at its other addresses.
+    /// Lets each link that has reached another server than the agreed one look for the arbiter at
+    /// its other addresses.
     pub(crate) fn avoid_foreign_servers(&mut self, node: &Node) {
         let view = node.view();
         for (server, link) in self.0.iter_mut().enumerate() {

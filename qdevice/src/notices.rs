@@ -39,7 +39,8 @@ impl<C: Corosync> Hub<'_, C> {
         }
     }
 
-    /// Whether a restart of the server, or a change of its name, also causes this notice. The health log warns of a failure that lasts.
+    /// Whether a restart of the server, or a change of its name, also causes this notice. The
+    /// health log warns of a failure that lasts.
     #[expect(
         clippy::wildcard_enum_match_arm,
         reason = "all other notices keep their level"

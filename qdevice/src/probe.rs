@@ -1,7 +1,8 @@
 //! Looks for another way to a server that does not reply.
 //!
-//! The name of the server may have an address in each of two networks. A new connection to the same address can help too:
-//! after an outage, TCP may wait for several seconds before it retransmits on the old one.
+//! The name of the server may have an address in each of two networks. A new connection to the same
+//! address can help too: after an outage, TCP may wait for several seconds before it retransmits on
+//! the old one.
 
 use crate::resolve::ServerName;
 use libqdevice::base::Millis;
@@ -41,7 +42,8 @@ struct Plan {
     delay: Duration,
     /// PREINIT of the connection.
     preinit: Vec<u8>,
-    /// Whether the server lets a new connection replace the old one. A C server refuses it as a duplicate.
+    /// Whether the server lets a new connection replace the old one. A C server refuses it as a
+    /// duplicate.
     is_replaceable: bool,
 }
 
@@ -89,7 +91,8 @@ impl Probe {
         }
     }
 
-    /// Searches at the other addresses although the connection works, until [`stay`](Self::stay) is called.
+    /// Searches at the other addresses although the connection works, until [`stay`](Self::stay) is
+    /// called.
     pub(crate) fn search_elsewhere(&mut self) {
         if self.elsewhere.is_empty() {
             let plan = Plan {
@@ -118,7 +121,8 @@ impl Probe {
 }
 
 impl Plan {
-    /// Waits until the echo reply is late, then asks at every address of the name until the server replies at one.
+    /// Waits until the echo reply is late, then asks at every address of the name until the server
+    /// replies at one.
     async fn search(self) -> Way {
         sleep(self.delay).await;
         self.name.refresh();
@@ -140,7 +144,8 @@ impl Plan {
         }
     }
 
-    /// Sends PREINIT on a new connection, which does not affect the session. Returns `None` unless a server replies.
+    /// Sends PREINIT on a new connection, which does not affect the session. Returns `None` unless
+    /// a server replies.
     async fn ask(self, address: SocketAddr) -> Option<Way> {
         if !replies(dial(address).await, self.preinit).await {
             return None;
@@ -148,7 +153,8 @@ impl Plan {
         if address != self.address {
             return Some(Way::OtherAddress(address));
         }
-        // The old connection is cheaper than a new session, so it gets the time that it may still need.
+        // The old connection is cheaper than a new session, so it gets the time that it may still
+        // need.
         sleep(match self.backoff {
             Backoff::Capped => Backoff::CAP + REPLY_MARGIN,
             Backoff::Exponential => REPLY_MARGIN,
@@ -160,7 +166,8 @@ impl Plan {
 
 /// Whether a server replies to PREINIT on this connection.
 ///
-/// An open port would not prove enough: the kernel also accepts connections for a server that hangs or is overloaded.
+/// An open port would not prove enough: the kernel also accepts connections for a server that hangs
+/// or is overloaded.
 pub(crate) async fn replies(stream: TcpStream, preinit: Vec<u8>) -> bool {
     let mut framed = Framed::new(stream, SHORT);
     framed.queue(preinit);
@@ -168,7 +175,8 @@ pub(crate) async fn replies(stream: TcpStream, preinit: Vec<u8>) -> bool {
     matches!(reply, Ok(Ok(Message::PreInitReply(_))))
 }
 
-/// Connects to an address. Starts further attempts meanwhile, because the kernel repeats each one less and less often.
+/// Connects to an address. Starts further attempts meanwhile, because the kernel repeats each one
+/// less and less often.
 async fn dial(address: SocketAddr) -> TcpStream {
     let mut attempts = JoinSet::new();
     let mut ticks = interval(DIAL_INTERVAL);
@@ -190,7 +198,8 @@ async fn dial(address: SocketAddr) -> TcpStream {
 /// Longest time to wait for an echo reply before asking on new connections.
 const MAX_DELAY: Duration = Duration::from_secs(2);
 
-/// Time before the node leaves a server that does not count. If its CA is new, the nodes agree on it within that time.
+/// Time before the node leaves a server that does not count. If its CA is new, the nodes agree on
+/// it within that time.
 const FOREIGN_DELAY: Duration = Duration::from_secs(10);
 
 const DIAL_INTERVAL: Duration = Duration::from_millis(500);

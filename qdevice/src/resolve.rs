@@ -72,7 +72,8 @@ impl ServerName {
     }
 }
 
-/// Question to the resolver. It asks only for the wanted family, because some name servers do not answer for the other one.
+/// Question to the resolver. It asks only for the wanted family, because some name servers do not
+/// answer for the other one.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 struct Query {
     host: String,
@@ -115,7 +116,8 @@ impl Query {
 
     /// Looks up the host and stores the result.
     ///
-    /// No failure discards the addresses: with some sources in `nsswitch.conf`, a dead name server looks like an unknown name.
+    /// No failure discards the addresses: with some sources in `nsswitch.conf`, a dead name server
+    /// looks like an unknown name.
     async fn look_up(self) -> io::Result<()> {
         self.with_known(|known| known.asked_at = clock::now());
         let found = if let Ok(address) = self.host.parse() {
@@ -186,7 +188,8 @@ impl Query {
     }
 }
 
-/// Time to wait for a lookup if addresses are known. A dead name server takes 10 s or more, longer than the lease of a vote.
+/// Time to wait for a lookup if addresses are known. A dead name server takes 10 s or more, longer
+/// than the lease of a vote.
 const PATIENCE: Duration = Duration::from_millis(500);
 
 /// Interval between lookups of the name of a connected server.

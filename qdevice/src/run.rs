@@ -93,7 +93,8 @@ pub async fn daemon(
                 Ok(Ended::Unregistered | Ended::RestartingEarly) => {}
                 _ => leave(&mut corosync).await,
             }
-            // Keep the lock until the device is unregistered. Another instance may then register its own.
+            // Keep the lock until the device is unregistered. Another instance may then register
+            // its own.
             drop(lock);
             ended
         }

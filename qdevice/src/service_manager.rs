@@ -22,13 +22,14 @@ pub(crate) fn report_ready(readiness: &mut Option<Readiness>) {
 
 /// Notifies the watchdog, and adapts its timeout to the lease.
 ///
-/// A daemon that hangs for longer than its lease has lost the vote. But in a new ring, corosync claims the old quorum until
-/// the next process polls. So that process should start soon.
+/// A daemon that hangs for longer than its lease has lost the vote. But in a new ring, corosync
+/// claims the old quorum until the next process polls. So that process should start soon.
 pub(crate) fn feed_watchdog(watchdog: &mut Watchdog, node: &Node) {
     let lease = vote_times::lease(node.config().heartbeat);
     watchdog.tolerate(lease.max(MIN_TOLERATED_STALL));
     watchdog.beat_if_due_soon(clock::now(), || summary(node));
 }
 
-/// Stall after which the daemon may be restarted, however short its lease is. A busy machine causes shorter ones.
+/// Stall after which the daemon may be restarted, however short its lease is. A busy machine causes
+/// shorter ones.
 const MIN_TOLERATED_STALL: Millis = Millis(10_000);

@@ -1,4 +1,5 @@
-//! Measures for how long the main loop stands still, so that the diagnosis does not blame the network. Diagnostic only.
+//! Measures for how long the main loop stands still, so that the diagnosis does not blame the
+//! network. Diagnostic only.
 
 use libqdevice::base::{Level, Time};
 use libqdevice::io::log::{counted, tell_of};

@@ -1,6 +1,7 @@
 //! Starts the daemon step by step, up to the main loop.
 //!
-//! The order is that of the C program, so that both report the same error first. [C: corosync-qdevice.c]
+//! The order is that of the C program, so that both report the same error first. [C:
+//! corosync-qdevice.c]
 
 use crate::cli::Options;
 use crate::corosync::Corosync;
@@ -105,7 +106,8 @@ impl Start<'_> {
         let settings = &self.options.settings;
         let failed = |cause: io::Error| error(format_args!("Can't start {}", Numbered(&cause)));
         let snapshot = wait_for_device(corosync, self.snapshot, self.readiness).await?;
-        // From here on, a signal does not end the process at once, because exiting during a registration can crash corosync.
+        // From here on, a signal does not end the process at once, because exiting during a
+        // registration can crash corosync.
         let signals = Signals::install().map_err(failed)?;
         let registration = corosync
             .register(&settings.votequorum_device_name)
@@ -155,8 +157,8 @@ impl Start<'_> {
         }
         let links = Links::new(link(node.config(), settings, connector));
         corosync.follow_config().await.map_err(error)?;
-        // From here on every log line names cluster, node and server. Earlier errors keep the exact texts of
-        // the C program.
+        // From here on every log line names cluster, node and server. Earlier errors keep the exact
+        // texts of the C program.
         let config = node.config();
         self.log
             .set_identity(&config.cluster_name, config.node, &server);
@@ -232,8 +234,8 @@ pub(crate) async fn leave(corosync: &mut impl Corosync) {
 
 /// Waits until corosync has loaded section `quorum.device`, if corosync.conf contains it.
 ///
-/// `pvecm qdevice setup` starts the daemon before corosync has reloaded the file. The daemon reports
-/// that it is ready before this wait, because some scripts reload corosync only then.
+/// `pvecm qdevice setup` starts the daemon before corosync has reloaded the file. The daemon
+/// reports that it is ready before this wait, because some scripts reload corosync only then.
 async fn wait_for_device(
     corosync: &mut impl Corosync,
     snapshot: CmapSnapshot,
@@ -279,7 +281,8 @@ async fn read_cmap(corosync: &mut impl Corosync) -> Result<CmapSnapshot, StartEr
 }
 
 const CONF: &str = "/etc/corosync/corosync.conf";
-/// File that all nodes of a Proxmox cluster share. Proxmox copies it to [`CONF`] soon after a change.
+/// File that all nodes of a Proxmox cluster share. Proxmox copies it to [`CONF`] soon after a
+/// change.
 const PROXMOX_CONF: &str = "/etc/pve/corosync.conf";
 const MODEL: &str = "quorum.device.model";
 

@@ -66,7 +66,8 @@ fn reason(report: &DeviceReport, vote: Vote, reason: VoteReason) -> String {
     }
 }
 
-/// Says why too few arbiters back the node. It also counts them while it knows one arbiter by two names.
+/// Says why too few arbiters back the node. It also counts them while it knows one arbiter by two
+/// names.
 fn lack_of_arbiters(servers: &[BackingServer]) -> &'static str {
     let refuses = |server: &BackingServer| server.is_connected() && server.vote == Vote::Nack;
     if servers.iter().any(refuses) {

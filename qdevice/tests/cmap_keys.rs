@@ -35,7 +35,8 @@ fn cmap_keys_match_c_program() {
         for row in &block.rows {
             match block.place {
                 Place::Cmap => {
-                    // corosync crashes on some changes of its logging settings, also when they are reset.
+                    // corosync crashes on some changes of its logging settings, also when they are
+                    // reset.
                     let is_logging = block.key.starts_with("logging.");
                     if is_logging || corosync.configuration != usual {
                         corosync = corosync.restart(&usual);
@@ -299,7 +300,8 @@ fn configuration(other: Option<(&str, &Value)>) -> String {
     )
 }
 
-/// Lines of section `totem` for nodes that knet does not support. Not every build of corosync supports them.
+/// Lines of section `totem` for nodes that knet does not support. Not every build of corosync
+/// supports them.
 const UDPU: &str = " transport: udpu\n crypto_cipher: none\n crypto_hash: none\n";
 
 /// Whether this corosync can use a configuration.

@@ -1,4 +1,5 @@
-//! Tests the heuristics command `dist/prefer-active` with Pacemaker's own tools, and with files as Proxmox VE writes them.
+//! Tests the heuristics command `dist/prefer-active` with Pacemaker's own tools, and with files as
+//! Proxmox VE writes them.
 
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
@@ -8,14 +9,17 @@ use test_support::{script, skip};
 
 const PROGRAM: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../dist/prefer-active");
 
-/// Returns the nodes that are active after Pacemaker's scheduler has placed these resources on nodes 1 and 2.
+/// Returns the nodes that are active after Pacemaker's scheduler has placed these resources on
+/// nodes 1 and 2.
 ///
-/// Both nodes could promote `db`, and node 2 is preferred for that. `address` runs on node 2, all else on node 1 if it can.
+/// Both nodes could promote `db`, and node 2 is preferred for that. `address` runs on node 2, all
+/// else on node 1 if it can.
 fn active_nodes(resources: &[&str]) -> Vec<u32> {
     active_nodes_after(resources, "true")
 }
 
-/// Like [`active_nodes`], after a shell command that changes the CIB. No resource moves because of it.
+/// Like [`active_nodes`], after a shell command that changes the CIB. No resource moves because of
+/// it.
 fn active_nodes_after(resources: &[&str], change: &str) -> Vec<u32> {
     let dir = tempfile::tempdir().unwrap();
     let resources = resources.concat();
@@ -59,7 +63,8 @@ fn active_nodes_after(resources: &[&str], change: &str) -> Vec<u32> {
             .output()
             .unwrap();
         assert!(output.status.success(), "{output:?}");
-        // crm_simulate adds the guest nodes to the configuration, where they would count as cluster nodes.
+        // crm_simulate adds the guest nodes to the configuration, where they would count as cluster
+        // nodes.
         let cib = fs::read_to_string(&file).unwrap();
         let is_guest = |line: &str| line.contains("<node id=") && line.ends_with("/>");
         let lines: Vec<&str> = cib.lines().filter(|line| !is_guest(line)).collect();
@@ -148,7 +153,8 @@ fn node_in_standby_loses() {
     }
 }
 
-/// Starts a process that looks like virtual machine 100, and runs the command `$1` after the shell command `$2`.
+/// Starts a process that looks like virtual machine 100, and runs the command `$1` after the shell
+/// command `$2`.
 const PROXMOX_NODE: &str = r#"
 mount -t tmpfs tmpfs /run
 mkdir /run/qemu-server /run/etc /run/work

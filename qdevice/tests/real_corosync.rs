@@ -1,4 +1,5 @@
-//! Tests the real libraries with a real corosync: one node of a two-node cluster, in separate namespaces.
+//! Tests the real libraries with a real corosync: one node of a two-node cluster, in separate
+//! namespaces.
 //!
 //! Skipped with a message unless run by root with corosync installed.
 
@@ -40,7 +41,8 @@ fn start_does_not_stall_a_new_ring() {
     }
 }
 
-/// The earlier daemon has left its vote. A stall of corosync forms a new ring just after the next one has connected.
+/// The earlier daemon has left its vote. A stall of corosync forms a new ring just after the next
+/// one has connected.
 async fn starts_beside_a_new_ring() {
     hide_system_directories();
     let file = configuration("first", "").replace("totem {", "totem {\ntoken: 500");
@@ -241,7 +243,8 @@ async fn votes(library: &mut Library, ring: RingId) {
     assert_eq!(facts.of(NodeId(77)), None, "votequorum does not know it");
 }
 
-/// Tests that the device registers again after another process has unregistered it, and keeps "master wins".
+/// Tests that the device registers again after another process has unregistered it, and keeps
+/// "master wins".
 async fn registers_again_when_forgotten(library: &mut Library, ring: RingId) {
     let flags = || {
         let view = corosync_qdevice::quorum_view(Heading::of("qdevice-quorum", Moment(0)));

@@ -110,8 +110,9 @@ pub(crate) fn token(context: &Context, command: &TokenCommand) -> Exit {
 
 /// Asks before the start of a server that another arbiter may have replaced.
 ///
-/// The database does not know clusters without TLS, or those that have joined after its backup. But scripts rightly create a
-/// database and then run `token`, so they get only a warning unless something shows that the server has served.
+/// The database does not know clusters without TLS, or those that have joined after its backup. But
+/// scripts rightly create a database and then run `token`, so they get only a warning unless
+/// something shows that the server has served.
 fn guard_start(server: &Installed, change: &mut Change) -> Result<()> {
     let danger = "This command starts corosync-qnetd, which clusters may have used before. Continue only if no other arbiter \
         has replaced it and quorum has not been forced on any node. Otherwise both halves of a cluster can get a vote.";
@@ -145,7 +146,8 @@ impl TokenOptions {
     }
 }
 
-/// Creates a token, and prints the line for the nodes last. `join_options` follow the token in that line.
+/// Creates a token, and prints the line for the nodes last. `join_options` follow the token in that
+/// line.
 fn issue(
     server: &Installed,
     change: &mut Change,
@@ -319,7 +321,8 @@ fn revoke_tokens(server: &Installed, change: &mut Change, cluster: &str) -> Resu
     Ok(())
 }
 
-/// Fails if a node is connected with a key that is not its own. The revocation would not concern it.
+/// Fails if a node is connected with a key that is not its own. The revocation would not concern
+/// it.
 fn check_uses_own_key(server: &Installed, cluster: &str, node: &str) -> Result<()> {
     let request = QnetdJson::List(Some(cluster.into()));
     // Without a running server of this release, nothing is known of the connections.

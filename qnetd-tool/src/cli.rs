@@ -16,7 +16,8 @@ use tool_common::metrics::MetricsOptions;
 use tool_common::table::TableOption;
 use tool_common::tool::Tool;
 
-/// The cluster that a report is about. `-c` is accepted too, because the options of the C tool have it.
+/// The cluster that a report is about. `-c` is accepted too, because the options of the C tool have
+/// it.
 #[derive(Debug, Args)]
 pub(crate) struct OneCluster {
     /// Cluster name (optional if only one is connected)

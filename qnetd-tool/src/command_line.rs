@@ -1,4 +1,5 @@
-//! The options of the C tool and of earlier releases. [`cli`](crate::cli) has the commands that they stand for.
+//! The options of the C tool and of earlier releases. [`cli`](crate::cli) has the commands that
+//! they stand for.
 
 use libqdevice::io::options::{Given, flag, program, valued, valued_word, word};
 use libqdevice::ipc::Command;
@@ -18,7 +19,8 @@ pub(crate) enum Task {
     History,
     /// Explains who has the vote and why.
     Explain,
-    /// Predicts the vote for a split into these partitions, in which these nodes also lose the server.
+    /// Predicts the vote for a split into these partitions, in which these nodes also lose the
+    /// server.
     WhatIf(OsString, OsString),
     /// Finds problems of this host.
     Doctor,

@@ -86,7 +86,8 @@ impl Installed {
         Memory::from_text(&text).is_ok_and(|memory| memory.has_clusters())
     }
 
-    /// Creates the directory above the database if it is missing, as the package does. A new database gets its owner.
+    /// Creates the directory above the database if it is missing, as the package does. A new
+    /// database gets its owner.
     pub(crate) fn create_dir(&self, change: &mut Change) -> Result<()> {
         let Some(dir) = self
             .database

@@ -57,7 +57,8 @@ pub(crate) fn run(
     }
 }
 
-/// Says why the daemon has sent no report. `risk` may be the reason why it cannot start, or must not.
+/// Says why the daemon has sent no report. `risk` may be the reason why it cannot start, or must
+/// not.
 fn silence(fault: &Failed, risk: Option<&Finding>) -> Vec<Finding> {
     let silence = without_report(DAEMON, fault);
     match risk {
@@ -78,7 +79,8 @@ struct Summary<'a> {
     heading: Heading,
     /// Listening address. `None` if the daemon has sent no report.
     listen: Option<&'a str>,
-    /// The most urgent problem of each cluster and of the server, or why the daemon has sent no report.
+    /// The most urgent problem of each cluster and of the server, or why the daemon has sent no
+    /// report.
     findings: Vec<Finding>,
     /// The connected clusters, worst first.
     clusters: Vec<Cluster<'a>>,
@@ -89,7 +91,8 @@ struct Summary<'a> {
 struct Cluster<'a> {
     name: &'a str,
     algorithm: Algorithm,
-    /// Whether a connected node is quorate. `None` if the daemon is of a release that does not say it.
+    /// Whether a connected node is quorate. `None` if the daemon is of a release that does not say
+    /// it.
     quorate: Option<bool>,
     /// Whether a node has the vote of this server, and counts it.
     has_vote: bool,

@@ -83,7 +83,8 @@ fn wait_for_effect(daemon: Source<'_>, before: &ClusterReport) -> anyhow::Result
     ))
 }
 
-/// Whether the cluster has stopped waiting for its missing nodes, and has the vote unless no partition can get it.
+/// Whether the cluster has stopped waiting for its missing nodes, and has the vote unless no
+/// partition can get it.
 fn is_decided(cluster: &ClusterReport) -> bool {
     // `may_cast` is not enough, because it can be true before this server has sent its ACK.
     let has_vote = cluster

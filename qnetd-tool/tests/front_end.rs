@@ -1,4 +1,5 @@
-//! Tests which parser reads a command line, and what a mistake prints. The other tool has the same front end.
+//! Tests which parser reads a command line, and what a mistake prints. The other tool has the same
+//! front end.
 
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 

@@ -1,5 +1,5 @@
-//! Compares the tool with the C tool while no daemon is running. `tests/real-cluster` compares them with running
-//! daemons.
+//! Compares the tool with the C tool while no daemon is running. `tests/real-cluster` compares them
+//! with running daemons.
 
 use std::process::Command;
 

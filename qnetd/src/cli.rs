@@ -158,7 +158,8 @@ pub fn check_options(args: Vec<OsString>) -> Result<(), String> {
     }
 }
 
-/// Whether `/etc/default` has `-s req`, and the unit has started the daemon without any `-s` because of `/etc/sysconfig`.
+/// Whether `/etc/default` has `-s req`, and the unit has started the daemon without any `-s`
+/// because of `/etc/sysconfig`.
 ///
 /// crmsh creates that file without asking. The C unit of Debian does not read it.
 pub(crate) fn has_lost_required_tls(args: &[OsString]) -> bool {

@@ -100,8 +100,8 @@ impl Connection {
 
     /// Handles the messages that a client has sent before it closed the connection.
     ///
-    /// A stopping node does not wait for replies, so a write can fail while its goodbye is still unread. Its clean stop would then
-    /// look like a failure.
+    /// A stopping node does not wait for replies, so a write can fail while its goodbye is still
+    /// unread. Its clean stop would then look like a failure.
     fn receive_last_messages(&self, framed: &mut Framed<Transport>) {
         const LIMIT: usize = 8;
         for _ in 0..LIMIT {

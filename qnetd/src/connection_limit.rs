@@ -79,8 +79,8 @@ impl ConnectionLimit {
                 });
             }
         };
-        // No `peer` here: lines about all addresses then share one rate limit. Otherwise a client with many
-        // addresses could flood the log.
+        // No `peer` here: lines about all addresses then share one rate limit. Otherwise a client
+        // with many addresses could flood the log.
         let facts = counted(RejectReason::TooManyClients.word());
         let text = format!(
             "Closing connection from {address}: {reason} (limit {limit}, derived from the open file limit)"
@@ -119,8 +119,8 @@ pub(crate) fn source_network(address: IpAddr) -> IpAddr {
 /// Descriptors reserved for tools and for the daemon itself.
 const RESERVED: usize = 64;
 
-/// With fewer clients allowed than this, an address may have half of this number. Nodes often connect at the same
-/// moment.
+/// With fewer clients allowed than this, an address may have half of this number. Nodes often
+/// connect at the same moment.
 const FEW: usize = 32;
 
 #[cfg(test)]

@@ -9,8 +9,9 @@ use libqdevice::server::{Event, Notice, Server};
 /// Publishes the server's events and receives requests to the hub.
 pub(crate) type EventPublisher = notify::EventPublisher<RejectionLimit>;
 
-/// Request to the hub from D-Bus. It reads the state of the server, the certificates in use, the last failures of clients
-/// and the health of the clusters. The server then handles the returned event.
+/// Request to the hub from D-Bus. It reads the state of the server, the certificates in use, the
+/// last failures of clients and the health of the clusters. The server then handles the returned
+/// event.
 pub(crate) type HubRequest =
     Box<dyn FnOnce(&Server, &[Certificate], &Failures, &ClusterHealth) -> Option<Event> + Send>;
 

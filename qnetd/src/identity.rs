@@ -1,7 +1,8 @@
 //! Lets the identity of a running server follow its certificates.
 //!
-//! After a restart, a server with a new CA is another arbiter to the nodes. They can agree on it only while all of them are
-//! present. So each cluster hears of the new identity as soon as it is complete, and not earlier: it would lose its vote.
+//! After a restart, a server with a new CA is another arbiter to the nodes. They can agree on it
+//! only while all of them are present. So each cluster hears of the new identity as soon as it is
+//! complete, and not earlier: it would lose its vote.
 
 use libqdevice::base::{ClusterName, Time};
 use libqdevice::report::{ClusterReport, Moment};

@@ -151,7 +151,8 @@ fn answer_in_json(server: &Server, request: QnetdJson, query: Query<'_>) -> Answ
     Answer::Reply(reply, Then::Close)
 }
 
-/// Returns the decisions about a cluster and the last failures of its clients. `None` if there are neither.
+/// Returns the decisions about a cluster and the last failures of its clients. `None` if there are
+/// neither.
 pub(crate) fn history(server: &Server, failures: &Failures, name: &ClusterName) -> Option<History> {
     let heading = heading("qnetd-history");
     let failures = failures.of(name);
@@ -194,7 +195,8 @@ fn list_in_json(server: &Server, name: Option<&ClusterName>, from: Option<u64>) 
     }
 }
 
-/// Returns the JSON text of some clusters. `from` is `None` in the first piece, and `next` in the last.
+/// Returns the JSON text of some clusters. `from` is `None` in the first piece, and `next` in the
+/// last.
 fn list_piece(
     clusters: &[ClusterReport],
     from: Option<u64>,

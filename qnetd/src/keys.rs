@@ -19,8 +19,8 @@ use std::sync::{Mutex, PoisonError};
 pub(crate) struct Keys {
     pub(crate) acceptor: Acceptor,
     pub(crate) revoked: BTreeSet<Fingerprint>,
-    /// Number derived from the key of the CA, by which the nodes recognise this server. All arbiters with the same
-    /// database have the same one.
+    /// Number derived from the key of the CA, by which the nodes recognise this server. All
+    /// arbiters with the same database have the same one.
     pub(crate) identity: Option<u64>,
     /// Certificates in use, for the status.
     pub(crate) certificates: Vec<Certificate>,
@@ -57,7 +57,8 @@ impl KeySource {
 
     /// Reads the NSS database and the list of revoked certificates. Blocks for a moment.
     ///
-    /// Revocations take effect even if the database cannot be read again, as happens after an upgrade of NSS.
+    /// Revocations take effect even if the database cannot be read again, as happens after an
+    /// upgrade of NSS.
     pub(crate) fn load(&self) -> Result<Loaded<Keys>, CertError> {
         let mut last = self.last.lock().unwrap_or_else(PoisonError::into_inner);
         let none = BTreeSet::new();
@@ -70,13 +71,15 @@ impl KeySource {
         Ok(loaded)
     }
 
-    /// Returns the old keys with further revoked certificates, or the `error` of the database if there are none.
+    /// Returns the old keys with further revoked certificates, or the `error` of the database if
+    /// there are none.
     fn add_revocations(&self, mut keys: Keys, error: CertError) -> Result<Loaded<Keys>, CertError> {
         let mut denied = match read_deny_list(&self.dir) {
             Ok(denied) if !denied.fingerprints().is_subset(&keys.revoked) => denied,
             Ok(_) | Err(_) => return Err(error),
         };
-        // The list may be missing together with the database, so no certificate becomes valid again.
+        // The list may be missing together with the database, so no certificate becomes valid
+        // again.
         denied.reject(&keys.revoked);
         keys.revoked.clone_from(denied.fingerprints());
         keys.acceptor.deny(denied);
@@ -119,8 +122,8 @@ impl KeySource {
 
     /// Reads the list of revoked certificates.
     ///
-    /// An invalid line must not stop the server for all clusters. It may have been valid before, so the
-    /// certificates in `revoked` stay revoked until the whole list is valid again.
+    /// An invalid line must not stop the server for all clusters. It may have been valid before, so
+    /// the certificates in `revoked` stay revoked until the whole list is valid again.
     fn deny_list(&self, revoked: &BTreeSet<Fingerprint>) -> Result<DenyList, CertError> {
         let mut denied = read_deny_list(&self.dir)?;
         if let Some(fault) = denied.fault(&self.dir.join(DenyList::FILE)) {

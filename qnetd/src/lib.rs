@@ -1,7 +1,8 @@
-//! The `corosync-qnetd` daemon around [`libqdevice::server::Server`]: command line, sockets, start and shutdown.
+//! The `corosync-qnetd` daemon around [`libqdevice::server::Server`]: command line, sockets, start
+//! and shutdown.
 //!
-//! It makes no decisions about clients or votes. The hub passes events to the server and performs the
-//! actions that the server returns.
+//! It makes no decisions about clients or votes. The hub passes events to the server and performs
+//! the actions that the server returns.
 //!
 //! ```text
 //! run               startup order, exit code

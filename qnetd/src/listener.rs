@@ -170,7 +170,8 @@ fn bind_to(address: SocketAddr, backlog: u32) -> io::Result<StdListener> {
     Ok(StdListener::from(socket))
 }
 
-/// Longest wait for an address that this host does not have. Shorter than systemd's time limit for a start.
+/// Longest wait for an address that this host does not have. Shorter than systemd's time limit for
+/// a start.
 const ADDRESS_TIMEOUT: Millis = Millis(10_000);
 
 const ADDRESS_RETRY: Duration = Duration::from_millis(200);

@@ -77,7 +77,8 @@ impl Sender {
 }
 
 impl Receiver {
-    /// Waits for mail and returns all of it, or `None` once the mailbox is closed and empty. Cancel safe.
+    /// Waits for mail and returns all of it, or `None` once the mailbox is closed and empty. Cancel
+    /// safe.
     pub(crate) async fn recv(&mut self) -> Option<Mail> {
         poll_fn(|cx| {
             let mut state = self.0.lock();

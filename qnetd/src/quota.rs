@@ -76,7 +76,8 @@ impl Quota {
         let wait = token_bucket
             .charge(now, cost, rate, rate.saturating_mul(BURST))?
             .clamp(1, MAX_WAIT);
-        // Randomize the wait, or all clients that waited the maximum would return in the same moment.
+        // Randomize the wait, or all clients that waited the maximum would return in the same
+        // moment.
         let earlier = self.rng.below(u32::try_from(wait / 4).unwrap_or(u32::MAX));
         Some(Duration::from_millis(wait - u64::from(earlier)))
     }

@@ -148,8 +148,8 @@ fn serve(cli: &Cli, readiness: &mut Option<Readiness>) -> Result<(), Fatal> {
     let ipc = bind_ipc(cli)?;
     let descriptors = raise_descriptor_limit();
     let crit = |what: &'static str| move |error| fatal(Level::Crit, &what, &error);
-    // One thread runs the hub and all connections. Passing messages between threads would cost more than
-    // handling them.
+    // One thread runs the hub and all connections. Passing messages between threads would cost more
+    // than handling them.
     let runtime = Builder::new_current_thread()
         .enable_all()
         .build()
@@ -251,7 +251,8 @@ fn show_on_bus(cli: &Cli, event_publisher: &EventPublisher, requests: mpsc::Send
 #[cfg(not(feature = "dbus"))]
 fn show_on_bus(_: &Cli, _: &EventPublisher, _: mpsc::Sender<HubRequest>) {}
 
-/// Fails after `backup --move`. Without TLS, this server could otherwise give votes beside the new one.
+/// Fails after `backup --move`. Without TLS, this server could otherwise give votes beside the new
+/// one.
 fn check_not_moved(database: &Path) -> Result<(), Fatal> {
     let Some(moved) = moved_database(database) else {
         return Ok(());
@@ -369,7 +370,8 @@ impl StopSignals {
     }
 }
 
-/// Raises the soft limit of open files, because every client uses a descriptor. Returns the new limit.
+/// Raises the soft limit of open files, because every client uses a descriptor. Returns the new
+/// limit.
 fn raise_descriptor_limit() -> usize {
     let limit = getrlimit(Resource::Nofile);
     let raised = Rlimit {
@@ -401,7 +403,8 @@ fn print_error(what: &dyn Display) {
     let _ = writeln!(io::stderr(), "{NAME}: {what}");
 }
 
-/// Prints to stdout and returns the exit code for a failure. The C program does the same for `-h` and `-v`.
+/// Prints to stdout and returns the exit code for a failure. The C program does the same for `-h`
+/// and `-v`.
 fn print_and_fail(text: &str) -> ExitCode {
     let _ = io::stdout().write_all(text.as_bytes());
     ExitCode::FAILURE

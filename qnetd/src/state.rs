@@ -31,8 +31,8 @@ pub(crate) struct StateFile {
 impl StateFile {
     /// Returns the state file configured in `settings`, or `None` if the file is disabled.
     ///
-    /// This must be called before the server creates its lock file and local socket, because it inspects what the previous server left at those
-    /// paths.
+    /// This must be called before the server creates its lock file and local socket, because it
+    /// inspects what the previous server left at those paths.
     pub(crate) fn new(settings: &QnetdSettings, database: Option<PathBuf>) -> Option<Self> {
         if settings.state_file.is_empty() {
             return None;
@@ -44,10 +44,12 @@ impl StateFile {
         })
     }
 
-    /// Reads the saved state and deletes the file, so that a later start cannot load outdated votes.
+    /// Reads the saved state and deletes the file, so that a later start cannot load outdated
+    /// votes.
     ///
-    /// Returns `None` if the file is missing, is damaged, has an unknown version, predates a reboot, or may have been saved under another
-    /// identity. The server then does not know which nodes still have a vote.
+    /// Returns `None` if the file is missing, is damaged, has an unknown version, predates a
+    /// reboot, or may have been saved under another identity. The server then does not know which
+    /// nodes still have a vote.
     fn take(&self, identity: Option<u64>) -> Option<Memory> {
         match self.read_and_delete() {
             Ok(Some(memory)) if !self.is_own(&memory, identity) => {
@@ -68,10 +70,12 @@ impl StateFile {
         }
     }
 
-    /// Whether the state was saved under this identity, and the certificate database has not changed since.
+    /// Whether the state was saved under this identity, and the certificate database has not
+    /// changed since.
     ///
-    /// A changed database may have been moved or restored from another machine, where a server with the same certificates may have granted
-    /// votes. Older releases did not record the identity, so their state is checked by the database's timestamps alone.
+    /// A changed database may have been moved or restored from another machine, where a server with
+    /// the same certificates may have granted votes. Older releases did not record the identity, so
+    /// their state is checked by the database's timestamps alone.
     fn is_own(&self, memory: &Memory, identity: Option<u64>) -> bool {
         let is_in_place = |dir: &Path| {
             let files = Database::files(dir).into_iter().flatten();
@@ -83,7 +87,8 @@ impl StateFile {
 
     fn read_and_delete(&self) -> Result<Option<Memory>, String> {
         let path = &self.path;
-        // Check that the last server wrote the file. It may have been the C server, which leaves the same traces of a clean stop.
+        // Check that the last server wrote the file. It may have been the C server, which leaves
+        // the same traces of a clean stop.
         let is_writer = |(start, _): &_| changed(path).is_some_and(|written| written >= *start);
         let last_run = self.last_run.filter(is_writer);
         let Some(memory) = stored_file::read(path, Memory::from_text)? else {
@@ -104,10 +109,12 @@ impl StateFile {
         Ok(Some(memory))
     }
 
-    /// Waits until the disk responds, so that [`save`](Self::save) will not block. Returns `None` on a timeout.
+    /// Waits until the disk responds, so that [`save`](Self::save) will not block. Returns `None`
+    /// on a timeout.
     ///
-    /// The server must keep answering nodes during this wait. Exiting early would not help: a process cannot terminate while one of its threads
-    /// is blocked on disk I/O, so systemd would not start a new server.
+    /// The server must keep answering nodes during this wait. Exiting early would not help: a
+    /// process cannot terminate while one of its threads is blocked on disk I/O, so systemd would
+    /// not start a new server.
     pub(crate) async fn when_writable(self) -> Option<Self> {
         let (sender, mut done) = oneshot::channel();
         let probe = self.path.with_extension("probe");
@@ -133,9 +140,11 @@ impl StateFile {
         }
     }
 
-    /// Writes the state file at a clean stop. Errors are only logged, because the server can start without the file.
+    /// Writes the state file at a clean stop. Errors are only logged, because the server can start
+    /// without the file.
     ///
-    /// The file is not synced to disk. Syncing only matters after a power failure, and the file is ignored after any reboot.
+    /// The file is not synced to disk. Syncing only matters after a power failure, and the file is
+    /// ignored after any reboot.
     pub(crate) fn save(&self, memory: &Memory) {
         if let Err(error) = stored_file::replace(&self.path, PRIVATE, |file| memory.write(file)) {
             tell!(
@@ -164,10 +173,12 @@ fn remedy(error: &io::Error) -> &'static str {
     }
 }
 
-/// Returns when the previous server started and stopped, or `None` if there has been no clean stop since the machine booted.
+/// Returns when the previous server started and stopped, or `None` if there has been no clean stop
+/// since the machine booted.
 ///
-/// The start time is the modification time of the lock file, which does not survive a reboot. The stop time is the modification time of the
-/// socket's directory. Only a clean stop removes the socket, and removing it updates that time.
+/// The start time is the modification time of the lock file, which does not survive a reboot. The
+/// stop time is the modification time of the socket's directory. Only a clean stop removes the
+/// socket, and removing it updates that time.
 fn last_run(settings: &QnetdSettings) -> Option<(SystemTime, Time)> {
     let started = changed(Path::new(&settings.lock_file))?;
     let socket = Path::new(&settings.local_socket_file);
@@ -183,7 +194,8 @@ fn changed(path: &Path) -> Option<SystemTime> {
 
 /// Whether the file has been neither written nor renamed since `moment`.
 ///
-/// This checks ctime rather than mtime, because copying a file or extracting it from an archive can preserve an old mtime.
+/// This checks ctime rather than mtime, because copying a file or extracting it from an archive can
+/// preserve an old mtime.
 fn is_unchanged_since(path: &Path, moment: Time) -> bool {
     let age = i64::try_from(clock::now().since(moment)).unwrap_or(i64::MAX);
     let limit = clock::wall_now().timestamp_millis().saturating_sub(age);
@@ -193,7 +205,8 @@ fn is_unchanged_since(path: &Path, moment: Time) -> bool {
     })
 }
 
-/// Loads the [server id](server_id) and the [saved votes](StateFile::take). A value that cannot be read from disk in time is returned as `None`.
+/// Loads the [server id](server_id) and the [saved votes](StateFile::take). A value that cannot be
+/// read from disk in time is returned as `None`.
 pub(crate) fn load(
     settings: &QnetdSettings,
     identity: Option<u64>,
@@ -224,17 +237,17 @@ fn in_thread(work: impl FnOnce() + Send + 'static) {
     let _ = thread::Builder::new().name("state".to_owned()).spawn(work);
 }
 
-/// Time after which the disk is considered unresponsive. The timeout is short so that a restart finishes within 5 s, in which case the nodes
-/// keep their vote.
+/// Time after which the disk is considered unresponsive. The timeout is short so that a restart
+/// finishes within 5 s, in which case the nodes keep their vote.
 const DISK_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Returns the server id, which is normally the identity derived from the certificates.
 ///
-/// The first build of 4.0.0-rc.1 stored a random id next to the state file. If that file exists, its id is used, so that nodes still
-/// recognise the server after an upgrade.
+/// The first build of 4.0.0-rc.1 stored a random id next to the state file. If that file exists,
+/// its id is used, so that nodes still recognise the server after an upgrade.
 ///
-/// Returns `None` if that file exists but is unusable. Falling back to the certificates would change the server's id, which would make clusters
-/// lose the vote.
+/// Returns `None` if that file exists but is unusable. Falling back to the certificates would
+/// change the server's id, which would make clusters lose the vote.
 fn server_id(settings: &QnetdSettings, identity: Option<u64>) -> Option<u64> {
     let path = Path::new(&settings.state_file).with_extension("id");
     let stored = read_id(&path).inspect_err(|reason| {

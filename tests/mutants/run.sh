@@ -18,7 +18,8 @@ mkdir -p target
 status=0
 # A failed property test need not find its shortest input.
 PROPTEST_MAX_SHRINK_ITERS=0 cargo mutants --package libqdevice --output target "$@" || status=$?
-# 2 means that mutants have survived. 3 means that some have made a test hang, which counts as caught.
+# 2 means that mutants have survived. 3 means that some have made a test hang, which counts as
+# caught.
 case $status in
 0 | 2 | 3) ;;
 *) exit "$status" ;;
@@ -28,7 +29,8 @@ if ! grep -qs . "$results/caught.txt" "$results/missed.txt" "$results/timeout.tx
     exit 1
 fi
 
-# Line numbers change with every edit. So a name is listed as often as mutants with that name survive.
+# Line numbers change with every edit. So a name is listed as often as mutants with that name
+# survive.
 sed -E 's/^libqdevice\/src\///; s/:[0-9]+:[0-9]+:/:/' "$results/missed.txt" | sort >"$results/names.txt"
 sort tests/mutants/survivors.txt | comm -13 - "$results/names.txt" >"$results/unlisted.txt"
 if [ -s "$results/unlisted.txt" ]; then

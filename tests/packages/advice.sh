@@ -55,7 +55,8 @@ verdict_reboots() {
     lan_down
 }
 
-# As on Proxmox VE, ifupdown2 configures the network of node2. Its gateway is node1, and the arbiter is behind that.
+# As on Proxmox VE, ifupdown2 configures the network of node2. Its gateway is node1, and the arbiter
+# is behind that.
 verdict_gateway() {
     local commands=0 token root=$roots/ifupdown2-root
     say "A node as the gateway to the arbiter"
@@ -99,7 +100,8 @@ verdict_key_file() {
 }
 copies_key() { check "$2 gets the key of $1" on "$2" "echo $(on "$1" "base64 -w 0 $key") | base64 -d >$key"; }
 
-# The timer for node_exporter: on machines with both packages, and beside a program that no SIGTERM ends.
+# The timer for node_exporter: on machines with both packages, and beside a program that no SIGTERM
+# ends.
 metrics_timer() {
     local commands=0 token name folder=/var/lib/prometheus/node-exporter
     say "The timer for metrics"

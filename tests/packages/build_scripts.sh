@@ -34,7 +34,8 @@ empty_rpm() { # NAME VERSION LINE...
     [ "$1" != rust ] || printf '%s\n' %post 'cp /opt/rust/bin/* /usr/bin' >>"$work/empty.spec"
     rpmbuild --quiet --define "_topdir $work/distribution" -bb "$work/empty.spec"
 }
-# Debian's dnf does not know what dpkg has installed. So it gets a repository of packages without files, with the names of RHEL.
+# Debian's dnf does not know what dpkg has installed. So it gets a repository of packages without
+# files, with the names of RHEL.
 gets_distribution() { # VERSION_OF_RUST
     local name base
     rm -rf "$work/distribution"

@@ -1,7 +1,9 @@
 #!/bin/bash
-# clone.sh: follows the README from "git clone" to the vote, on a clean Debian 13. Then tries what it has built, also for ARM.
+# clone.sh: follows the README from "git clone" to the vote, on a clean Debian 13. Then tries what
+# it has built, also for ARM.
 #
-# It builds the last commit. Root and mmdebstrap are needed, and for ARM qemu-user-static and Linux 6.7.
+# It builds the last commit. Root and mmdebstrap are needed, and for ARM qemu-user-static and Linux
+# 6.7.
 # shellcheck disable=SC2016 # The machines expand these words.
 set -u
 . "$(dirname "$0")/lib/common.sh"
@@ -12,8 +14,9 @@ server_root=$roots/clone-root node_root=$roots/clone-root
 built=$roots/clone
 commands=0
 
-# builds COMMAND: runs it on node1. Prints its processor time and its memory, and leaves the latter in $kib.
-# Mapped files do not count, because the kernel drops them as needed, and their share depends on the page cache.
+# builds COMMAND: runs it on node1. Prints its processor time and its memory, and leaves the latter
+# in $kib. Mapped files do not count, because the kernel drops them as needed, and their share
+# depends on the page cache.
 builds() {
     local sampler
     on node1 ': >/run/times; touch /run/building'

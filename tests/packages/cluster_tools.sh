@@ -87,8 +87,8 @@ three_arbiters_pcs() {
     lan_down
 }
 
-# Debian's `crm cluster join` fails with and without a device, unless it gets the files of csync2 in /etc/csync2, the old protocol of
-# scp, and the hint that knet needs a node list.
+# Debian's `crm cluster join` fails with and without a device, unless it gets the files of csync2 in
+# /etc/csync2, the old protocol of scp, and the hint that knet needs a node list.
 three_arbiters_crmsh() {
     local machines="server node1 node2 node3 server2 server3" name
     say "crmsh adds and removes a node of a cluster with three arbiters"
@@ -108,7 +108,8 @@ three_arbiters_crmsh() {
     step node1 'crm cluster init -n trial -u -i lan -y'
     step node2 'crm cluster join -c node1 -i lan -y'
     leads_to_vote $tools crmsh
-    # With "tls: on", crmsh looks for the CA in a folder with the name that the arbiter had at the set-up.
+    # With "tls: on", crmsh looks for the CA in a folder with the name that the arbiter had at the
+    # set-up.
     for name in node1 node2; do step $name "sed -i 's/tls: on/tls: required/' $conf"; done
     two_more_arbiters
     step node3 'apt-get install -y -q corosync-qdevice && systemctl stop corosync'

@@ -30,7 +30,8 @@ compose_trial() { # IMAGE
     rm -r "$work/pve"
 }
 
-# Debian with the packages that the Containerfile names, and the crates in a cache. It does not optimise, to save time.
+# Debian with the packages that the Containerfile names, and the crates in a cache. It does not
+# optimise, to save time.
 base_image() {
     local root=$work/base-image
     offline_debian "$root" "$(packages_of_build | xargs)" || return
@@ -39,7 +40,8 @@ base_image() {
         printf '[net]\noffline = true\n[build]\nrustflags = ["-Copt-level=0", "-Ccodegen-units=16"]\n' >"$root/root/.cargo/config.toml"
 }
 
-# Its storage cannot be on the overlay of the machine. Docker would also block the switch, which is a bridge of this machine.
+# Its storage cannot be on the overlay of the machine. Docker would also block the switch, which is
+# a bridge of this machine.
 starts_engine() {
     if [ "$engine" = podman ]; then
         # A build would raise these limits, which not every test machine permits.
@@ -247,8 +249,8 @@ odd_starts() {
     removes_container
 }
 
-# The container lacks the system calls that Linux has got since 3.10. It keeps getrandom, because OpenSSL does without that only if
-# uname shows an old kernel.
+# The container lacks the system calls that Linux has got since 3.10. It keeps getrandom, because
+# OpenSSL does without that only if uname shows an old kernel.
 old_kernel() {
     local name calls='renameat2 memfd_create execveat membarrier copy_file_range preadv2 pwritev2 statx rseq pidfd_open
         pidfd_send_signal clone3 close_range openat2 faccessat2 epoll_pwait2 fchmodat2 sched_getattr'

@@ -1,5 +1,6 @@
 #!/bin/bash
-# The life of a container from its first start to its removal, with the commands of its guide and the files of the last commit.
+# The life of a container from its first start to its removal, with the commands of its guide and
+# the files of the last commit.
 # shellcheck disable=SC2016,SC2034,SC2154 # The machines expand these words, and the sourced files share variables.
 set -u
 . "$(dirname "$0")/lib/common.sh"
@@ -13,7 +14,8 @@ container_docker_12() {
 container_docker_13() { docker_root && engine=docker container_life "$roots/docker-root"; }
 container_podman() { podman_root && engine=podman container_life "$roots/podman-root"; }
 
-# The arbiter moves from server2 to server3. The machine "server" has only the switch and a mirror for updates.
+# The arbiter moves from server2 to server3. The machine "server" has only the switch and a mirror
+# for updates.
 container_life() { # ROOT_WITH_ENGINE
     local node_root=$small_root server_root=$small_root arbiter_host=server2 address=10.0.0.5 commands=0 token stage
     say "The life of a container, with ${1##*/}"
@@ -122,7 +124,8 @@ life_reboot() {
     on server2 'rm -rf /root/give && ln -s renamed /root/give'
 }
 
-# Puts a newer C library on the mirror. Debian's image already has that package, so only an upgrade installs it.
+# Puts a newer C library on the mirror. Debian's image already has that package, so only an upgrade
+# installs it.
 publishes_libc() ( # NUMBER
     cd "$work/updates" && rm -rf ./* && dpkg-deb -R "$work"/prebuilt-image/srv/debs/libc6_*.deb libc || exit
     sed -i "s/^Version: .*/&+$1/" libc/DEBIAN/control

@@ -10,7 +10,8 @@ crmsh_root() {
         'systemctl disable --quiet corosync pacemaker ssh'
 }
 
-# Boots the machines, and lets crmsh make a cluster of node1 and node2. The nodes cannot log in to the server.
+# Boots the machines, and lets crmsh make a cluster of node1 and node2. The nodes cannot log in to
+# the server.
 crmsh_cluster() {
     local name
     crmsh_root && cluster_conf=none lan_up || return

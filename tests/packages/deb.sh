@@ -104,7 +104,8 @@ fresh_installation() {
     down
 }
 
-# What pcs does on the host of the server; Debian's package fails there, because its folder is root's.
+# What pcs does on the host of the server; Debian's package fails there, because its folder is
+# root's.
 pcs_sets_up() {
     say "pcs on a server"
     machines_have pcs pacemaker-cli-utils pacemaker || return

@@ -15,7 +15,8 @@ over_ssh() {
     done
 }
 
-# Three fresh machines, set up with the README and the guide. Then each problem that the doctors solve with systemd's help.
+# Three fresh machines, set up with the README and the guide. Then each problem that the doctors
+# solve with systemd's help.
 three_machines() {
     machines_have firewalld nftables ufw systemd-timesyncd || return
     lan_up || return
@@ -25,7 +26,8 @@ three_machines() {
     lan_down
 }
 
-# Commands in a text that need systemd, a firewall or a clock. The tests of the programs run the others.
+# Commands in a text that need systemd, a firewall or a clock. The tests of the programs run the
+# others.
 proposals() {
     sed -e 's/\. [A-Z][a-z]*/,/g' -e 's/ on the arbiter host//' -e 's#ADDRESS#10.0.0.0/24#' |
         grep -oE '\b(systemctl|firewall-cmd|ufw|timedatectl|mv) [^,;:(]+'
@@ -52,7 +54,8 @@ proposed_commands() {
     local firewall
     local server='corosync-qnetd-tool --doctor' node='corosync-qdevice-tool --doctor'
     say "Commands that the doctors propose"
-    # The switch is in the network namespace of the server, whose firewall must not separate the nodes.
+    # The switch is in the network namespace of the server, whose firewall must not separate the
+    # nodes.
     ip netns exec "$lan-server" sysctl -qe net.bridge.bridge-nf-call-iptables=0
     for firewall in firewalld ufw; do
         check "$firewall starts" on server "$(starts $firewall)"
@@ -134,7 +137,8 @@ has_result() { # QUERY VALUE
     on server "wget -q -O - 'http://localhost:9090/api/v1/query?query=$1'" | jq -en "input.data.result[0].value[1] == \"$2\""
 }
 
-# A third node comes, the second gets a new machine, the server gets a new address, and the third node goes.
+# A third node comes, the second gets a new machine, the server gets a new address, and the third
+# node goes.
 guide_tasks() {
     local machines="server node1 node2 node3" nodes="node1 node2" node=node3 address=10.0.0.9 name
     say "Tasks of the first year"
@@ -190,7 +194,8 @@ guide_tasks() {
         corosync-qdevice-tool doctor | grep "systemctl start corosync$"'
     lan_down
 }
-# Upgrades a cluster from the C version as the README describes, revokes its shared certificate, and rolls back.
+# Upgrades a cluster from the C version as the README describes, revokes its shared certificate, and
+# rolls back.
 guide_upgrade() {
     local name token
     say "The upgrade in the README"

@@ -1,9 +1,12 @@
 #!/bin/bash
-# harmless.sh PROGRAMS: runs and interrupts the build, demo and test commands among a user's files, on what looks like a live arbiter
-# and node. No file may change, no hook may run, and no socket may get a connection.
+# harmless.sh PROGRAMS: runs and interrupts the build, demo and test commands among a user's files,
+# on what looks like a live arbiter and node. No file may change, no hook may run, and no socket may
+# get a connection.
 #
-# "cargo xtask test --all" runs it. Everything happens in a copy of this system that exists only in memory.
-# Of the quick tests, it repeats a few of each harness. With ALL_QUICK_TESTS=1, it repeats all that start a program, and the usual scenarios.
+# "cargo xtask test --all" runs it. Everything happens in a copy of this system that exists only in
+# memory.
+# Of the quick tests, it repeats a few of each harness. With ALL_QUICK_TESTS=1, it repeats all that
+# start a program, and the usual scenarios.
 # shellcheck disable=SC2016 # The stand-ins expand these words.
 set -u
 unset CDPATH
@@ -74,7 +77,8 @@ harmless() { # COMMAND...
     diff <(echo "$before") <(files) || status=1
     ! sort /run/alarms | uniq -c | grep . && return $status
 }
-# interrupted SIGNAL PROGRAM COMMAND...: sends the signal to all processes of the command, once it runs that stand-in.
+# interrupted SIGNAL PROGRAM COMMAND...: sends the signal to all processes of the command, once it
+# runs that stand-in.
 interrupted() {
     local signal=$1 pid
     rm -f /run/stalled
@@ -141,7 +145,8 @@ enter_clone() { # DIRECTORY
     plant /srv/cluster/{notes,deb/own.deb,build-root/notes,quick/notes,dist/notes,target/debian/packages/own.deb}
 }
 
-# dpkg describes pkg-config as on Ubuntu 22.04, where apt would have to remove it to install pkgconf.
+# dpkg describes pkg-config as on Ubuntu 22.04, where apt would have to remove it to install
+# pkgconf.
 builds_with_pkg_config() {
     local PATH=/run/ubuntu:$PATH
     stand_in /run/ubuntu/apt-get false
@@ -192,7 +197,8 @@ builds() {
     check "the user's files are still there" ls /run/built/notes /run/new/www/key.asc
 }
 
-# The engine's stand-in runs the build stage in a copy of the clone. It isolates nothing, so a write outside that copy and the image shows.
+# The engine's stand-in runs the build stage in a copy of the clone. It isolates nothing, so a write
+# outside that copy and the image shows.
 container() {
     local name
     local -x CARGO_HOME=/run/cargo
@@ -215,7 +221,8 @@ release_scripts() {
     RESULTS=/srv/results check "compare.sh refuses a RESULTS with other files" harmless says 'set RESULTS to a new' "${compare[@]}"
     RESULTS=/run/results tries real-cluster "${compare[@]}"
 
-    # CDPATH would lead the scripts to /srv/other. Its "target" is a link, because "files" skips directories of that name.
+    # CDPATH would lead the scripts to /srv/other. Its "target" is a link, because "files" skips
+    # directories of that name.
     mkdir -p /srv/other/{built,tests/{released,sim/take-back}} && ln -s built /srv/other/target
     for command in released/{build,beside,compare}.sh sim/take-back/run.sh; do
         CDPATH=/srv/other check "$command ignores CDPATH" harmless interrupted KILL cargo "tests/$command" HEAD

@@ -55,14 +55,16 @@ UNIT
 }
 
 # These read the disk of a machine, which may be off. A signal ClientRejected shows as "rejected".
-# Restarts are counted separately, because the speed of the boot decides whether they share a mail with the all-clear.
+# Restarts are counted separately, because the speed of the boot decides whether they share a mail
+# with the all-clear.
 restarts_of() { grep -ho '"event":"unplanned-restart"' "$SB_DIR/$1"/upper/var/mail/* | sed 's/.*/restart/' | xargs; }
 mails_of() { cat "$SB_DIR/$1"/upper/var/mail/* 2>/dev/null | sed -n -e '/(unplanned-restart)$/d' -e 's/^Subject: corosync-.* //p' | tr -d '()' | xargs; }
 signals_of() {
     sed -n -e 's/.*"HealthChanged".*"data":\["trial","[a-z]*","\([a-z]*\)".*/\1/p' -e 's/.*"ClientRejected".*/rejected/p' \
         "$SB_DIR/$1/upper/var/log/signals" | xargs
 }
-# has_news mails|signals|restarts 'SERVER|NODE1|NODE2': compares the levels that have arrived since the last case.
+# has_news mails|signals|restarts 'SERVER|NODE1|NODE2': compares the levels that have arrived since
+# the last case.
 declare -A earlier_news
 has_news() {
     local name all news=''
@@ -73,7 +75,8 @@ has_news() {
     echo "$1: ${news#|}"
     [ "${news#|}" = "$2" ]
 }
-# announces WHAT MAILS [SIGNALS]: waits for these levels, and then for longer than a further one could need.
+# announces WHAT MAILS [SIGNALS]: waits for these levels, and then for longer than a further one
+# could need.
 announces() {
     tries=120 soon "$1: the mails are $2" has_news mails "$2"
     sleep 25
@@ -89,7 +92,8 @@ forget_news() {
         done
     done
 }
-# Mail about a problem that keeps returning is limited, so the failures of earlier cases must not be remembered.
+# Mail about a problem that keeps returning is limited, so the failures of earlier cases must not be
+# remembered.
 forget_history() {
     local name
     for name in node1 node2; do
@@ -181,7 +185,8 @@ lost_node() {
     boots node1
     announces "it returns" 'ok||ok'
 
-    # The server still has the old connection, and refuses the new one at first. Mails depend on the speed of the boot.
+    # The server still has the old connection, and refuses the new one at first. Mails depend on the
+    # speed of the boot.
     loses_power node1 2
     boots node1
     tries=120 soon "node1 returns at once" on node1 "$tool wait"
@@ -191,7 +196,8 @@ lost_node() {
     forget_news
 }
 
-# Reboots each machine as the guide says. The hosts are away for long enough that hooks and D-Bus learn of it.
+# Reboots each machine as the guide says. The hosts are away for long enough that hooks and D-Bus
+# learn of it.
 patch_day() {
     local name begin
     for name in node1 node2 server; do

@@ -1,8 +1,9 @@
 #!/bin/bash
-# processors.sh FILES: the server of a release enrols a node and gives it the vote, on each processor.
+# processors.sh FILES: the server of a release enrols a node and gives it the vote, on each
+# processor.
 #
-# podman picks each image from the archive. qemu runs the programs for ARM. This needs Linux 6.7, which can
-# register an emulator for one user namespace.
+# podman picks each image from the archive. qemu runs the programs for ARM. This needs Linux 6.7,
+# which can register an emulator for one user namespace.
 # shellcheck disable=SC2016 # The inner shells expand these words.
 set -u
 files=$(readlink -f "$1")
@@ -61,7 +62,8 @@ unpacks_image() { # PLATFORM
     rm -rf "$root" && mkdir "$root" &&
         sh_inside "podman export \$(podman create \$(podman pull -q --platform $1 oci-archive:$archive))" | tar -x -C "$root" --no-same-owner
 }
-# apt selects the libraries by the dependencies of the package. Its scripts are the same on all processors.
+# apt selects the libraries by the dependencies of the package. Its scripts are the same on all
+# processors.
 unpacks_package() { # ARCHITECTURE SUITE
     rm -rf "$root"
     bootstrap "$2" "$root" --variant=extract --architectures="$1" --include=systemd-standalone-sysusers \

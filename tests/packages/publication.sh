@@ -1,5 +1,6 @@
 #!/bin/bash
-# Publishes two versions in turn on a web server on loopback, as the release workflow does, and uses them on a clean Debian 13.
+# Publishes two versions in turn on a web server on loopback, as the release workflow does, and uses
+# them on a clean Debian 13.
 # shellcheck disable=SC2016,SC2034,SC2154 # The machines expand these words, and the sourced files share variables.
 set -u
 . "$(dirname "$0")/lib/common.sh"
@@ -16,7 +17,8 @@ refuses() {
     grep -q -- "$1" <<<"$output"
 }
 
-# Puts the files of a release into $work/first, and the same programs with the version $next into $work/second.
+# Puts the files of a release into $work/first, and the same programs with the version $next into
+# $work/second.
 make_releases() (
     set -e
     locks "$roots/build-root"
@@ -45,10 +47,12 @@ deploys() {
     sleep 1
     tar -C "$work/signed/site" -c . | sh_inside 'find /srv/site -mindepth 1 -delete && tar -C /srv/site -x --touch'
 }
-# The web server shares the loopback interface with this script, and ends with the machine. Sets $url.
+# The web server shares the loopback interface with this script, and ends with the machine. Sets
+# $url.
 starts_web_server() {
     inside mkdir /srv/site /root/give
-    # Without setsid, the shutdown would suspend nsenter together with the web server, and never finish.
+    # Without setsid, the shutdown would suspend nsenter together with the web server, and never
+    # finish.
     "$here/lib/sysboot.sh" online "$machine" setsid -f python3 -u -m http.server --bind 127.0.0.1 --directory /srv/site 0 >"$work/web.log" 2>&1
     soon "the web server starts" grep 'port [0-9]' "$work/web.log"
     url=http://127.0.0.1:$(sed -n 's/.* port \([0-9]*\) .*/\1/p' "$work/web.log")

@@ -1,7 +1,9 @@
 #!/bin/bash
-# quick.sh PROGRAMS: packs programs that are already built, and tries the packages on a booted machine.
+# quick.sh PROGRAMS: packs programs that are already built, and tries the packages on a booted
+# machine.
 #
-# "cargo xtask test --all" runs it. Root, mmdebstrap and debhelper are needed. WORK keeps the machine's files between runs.
+# "cargo xtask test --all" runs it. Root, mmdebstrap and debhelper are needed. WORK keeps the
+# machine's files between runs.
 set -u
 programs=$(readlink -f "$1")
 . "$(dirname "$0")/lib/common.sh"
@@ -12,7 +14,8 @@ programs=$(readlink -f "$1")
 . "$here/parts/callers.sh"
 packages=$roots/quick
 
-# Only debian/rules and dist/install run, so the packages have the files, dependencies and scripts of a release.
+# Only debian/rules and dist/install run, so the packages have the files, dependencies and scripts
+# of a release.
 pack() (
     set -e -o pipefail
     cd "$here/../.."

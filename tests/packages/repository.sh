@@ -1,7 +1,8 @@
 #!/bin/bash
 # repository.sh FILES: signs the files of a release, serves them over HTTP and installs from them.
 #
-# A running cluster with the C packages changes to ours and back, as docs/guide/upgrade.md says. Then processors.sh runs.
+# A running cluster with the C packages changes to ours and back, as docs/guide/upgrade.md says.
+# Then processors.sh runs.
 set -u
 files=$(readlink -f "$1")
 . "$(dirname "$0")/lib/common.sh"
@@ -24,7 +25,8 @@ add_c_packages() {
         echo "deb [trusted=yes] file:/root/give ./" >/etc/apt/sources.list && apt-get -q update'
 }
 
-# Installs packages while node 2 is down, so that node 1 needs the vote. Prints how long it had no quorum.
+# Installs packages while node 2 is down, so that node 1 needs the vote. Prints how long it had no
+# quorum.
 without_node2() { # SERVER'S_COMMAND NODE'S_COMMAND
     local machine=server command
     on node2 'systemctl stop corosync-qdevice corosync'

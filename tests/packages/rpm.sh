@@ -1,9 +1,10 @@
 #!/bin/bash
-# Tries the shipped rpm packages under a real systemd, and builds the spec without a network. "rpm.sh TARBALL" only builds it.
+# Tries the shipped rpm packages under a real systemd, and builds the spec without a network.
+# "rpm.sh TARBALL" only builds it.
 #
-# Root, rpm, rpmlint and mmdebstrap are needed. The root is a Debian one, because no other can be had from
-# Debian's mirror: dependencies are not resolved (--nodeps), and what systemd's package does on Fedora is
-# done by a stand-in.
+# Root, rpm, rpmlint and mmdebstrap are needed. The root is a Debian one, because no other can be
+# had from Debian's mirror: dependencies are not resolved (--nodeps), and what systemd's package
+# does on Fedora is done by a stand-in.
 # shellcheck disable=SC2016 # The machines expand these words.
 set -u
 . "$(dirname "$0")/lib/common.sh"
@@ -87,7 +88,8 @@ installed_rpm() {
     down
 }
 
-# A stand-in for the C packages of openSUSE: they do not own the options, but their last script deletes them.
+# A stand-in for the C packages of openSUSE: they do not own the options, but their last script
+# deletes them.
 update_from_suse() {
     say "Update from a package of openSUSE"
     cat >"$work/suse.spec" <<'SPEC'

@@ -1,5 +1,6 @@
 #!/bin/bash
-# Builds the last commit in today's Debian sid from Debian's crates alone, and tests the installed packages.
+# Builds the last commit in today's Debian sid from Debian's crates alone, and tests the installed
+# packages.
 # shellcheck disable=SC2016,SC2154 # The root expands these words, and the sourced file sets the variables.
 set -u
 . "$(dirname "$0")/lib/common.sh"

@@ -1,6 +1,7 @@
 #!/bin/sh
-# beside.sh COMMIT [record]: runs the programs of a release beside today's, each daemon with the tool of the other release.
-# With "record", stores the replies of its daemons in reports/COMMIT, for tests/older_programs.rs.
+# beside.sh COMMIT [record]: runs the programs of a release beside today's, each daemon with the
+# tool of the other release. With "record", stores the replies of its daemons in reports/COMMIT, for
+# tests/older_programs.rs.
 set -eu
 unset CDPATH
 cd "$(dirname "$0")/../.."

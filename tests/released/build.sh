@@ -1,5 +1,6 @@
 #!/bin/sh
-# build.sh COMMIT OPTION...: builds a release with these options of cargo, unless that was done before. Prints the directory with its programs.
+# build.sh COMMIT OPTION...: builds a release with these options of cargo, unless that was done
+# before. Prints the directory with its programs.
 set -eu
 unset CDPATH
 cd "$(dirname "$0")/../.."

@@ -1,6 +1,6 @@
 #!/bin/sh
-# compare.sh [EARLIER [LATER [CELL...]]]: runs one table of situations with two releases, and fails for a difference that
-# has no reason. comparison/README.md explains it.
+# compare.sh [EARLIER [LATER [CELL...]]]: runs one table of situations with two releases, and fails
+# for a difference that has no reason. comparison/README.md explains it.
 set -eu
 unset CDPATH
 root=$(cd "$(dirname "$0")/../.." && pwd)
@@ -20,7 +20,8 @@ real_cluster() {
     (cd "$root" && ${REAL_CLUSTER:-cargo xtask cluster} "$@")
 }
 
-# observe SIDE RELEASE CELL...: sets $observations to the directory with the observations of a release.
+# observe SIDE RELEASE CELL...: sets $observations to the directory with the observations of a
+# release.
 observe() {
     observations=$results/$1 release=$2
     name=$(basename "$release")

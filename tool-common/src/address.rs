@@ -25,11 +25,14 @@ pub fn shown(endpoint: &str) -> String {
     }
 }
 
-/// Whether an address belongs to this machine. A loopback address does not count, because a tunnel may begin there.
+/// Whether an address belongs to this machine. A loopback address does not count, because a tunnel
+/// may begin there.
 ///
-/// Binding alone proves nothing with `ip_nonlocal_bind`. Connecting a UDP socket asks for a route, and sends no packet.
+/// Binding alone proves nothing with `ip_nonlocal_bind`. Connecting a UDP socket asks for a route,
+/// and sends no packet.
 pub fn is_own_address(address: IpAddr) -> bool {
-    // Linux checks a given source only for IPv4, and chooses each own address as its own source only for IPv6.
+    // Linux checks a given source only for IPv4, and chooses each own address as its own source
+    // only for IPv6.
     let source = match address {
         IpAddr::V4(_) => address,
         IpAddr::V6(_) => Ipv6Addr::UNSPECIFIED.into(),
@@ -50,7 +53,8 @@ pub fn is_remote(address: IpAddr) -> bool {
     !is_link_local && !address.is_loopback() && !address.is_unspecified()
 }
 
-/// Returns the source address of the default route, preferably that of IPv4. Connects a UDP socket, which sends no packet.
+/// Returns the source address of the default route, preferably that of IPv4. Connects a UDP socket,
+/// which sends no packet.
 pub fn source_address() -> Option<IpAddr> {
     let routes = [("0.0.0.0:0", "192.0.2.1:9"), ("[::]:0", "[2001:db8::1]:9")];
     routes.into_iter().find_map(|(any, remote)| {
@@ -76,7 +80,8 @@ impl Family {
         }
     }
 
-    /// Returns the versions with which other hosts can reach this one. Without any address, that is IPv4.
+    /// Returns the versions with which other hosts can reach this one. Without any address, that is
+    /// IPv4.
     pub fn of_this_host() -> Vec<Self> {
         let mut families = vec![Self::V4, Self::V6];
         families.retain(|family| !family.own_addresses().is_empty());
@@ -96,7 +101,8 @@ impl Family {
         }
     }
 
-    /// Returns its name in the tables and matches of nft, which also begins the name of `iptables` or `ip6tables`.
+    /// Returns its name in the tables and matches of nft, which also begins the name of `iptables`
+    /// or `ip6tables`.
     pub(crate) const fn short_name(self) -> &'static str {
         match self {
             Self::V4 => "ip",

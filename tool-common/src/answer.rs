@@ -116,7 +116,8 @@ impl<'a> Source<'a> {
     }
 
     fn credentials(self) -> Option<UCred> {
-        // This needs no reply. It waits only if earlier clients have filled the queue of a daemon that hangs.
+        // This needs no reply. It waits only if earlier clients have filled the queue of a daemon
+        // that hangs.
         let daemon = match time_left() {
             Some(_) => within(Millis(10), || self.connect()),
             None => self.connect(),
@@ -124,7 +125,8 @@ impl<'a> Source<'a> {
         socket_peercred(daemon.ok()?).ok()
     }
 
-    /// Connects within the current time limit. The limit applies to each silence, so a long reply arrives in full.
+    /// Connects within the current time limit. The limit applies to each silence, so a long reply
+    /// arrives in full.
     fn connect(self) -> io::Result<UnixStream> {
         let Some(left) = time_left() else {
             return connect(self.socket);

@@ -1,4 +1,5 @@
-//! The frame of every command that changes something: `--dry-run`, `--yes`, `--json`, and the list of what it did.
+//! The frame of every command that changes something: `--dry-run`, `--yes`, `--json`, and the list
+//! of what it did.
 //!
 //! ```no_run
 //! # use tool_common::{change::{self, ChangeOptions}, cli::Context, tool::Exit};
@@ -34,7 +35,8 @@ pub struct ChangeOptions {
     pub yes: bool,
 }
 
-/// A running command. As text, its steps and notes appear at once. With `--json`, they appear in one report at the end.
+/// A running command. As text, its steps and notes appear at once. With `--json`, they appear in
+/// one report at the end.
 #[derive(Debug)]
 pub struct Change {
     options: ChangeOptions,
@@ -70,7 +72,8 @@ impl Change {
         io::stdin().is_terminal() && io::stderr().is_terminal()
     }
 
-    /// Describes a danger in whole sentences, and asks whether to continue. Call it before the first step.
+    /// Describes a danger in whole sentences, and asks whether to continue. Call it before the
+    /// first step.
     ///
     /// Does not ask with `--yes` or `--dry-run`. Fails if there is no terminal to ask on.
     pub fn confirm(&mut self, danger: &str) -> anyhow::Result<()> {
@@ -126,7 +129,8 @@ impl Change {
         self.notes.push(text.to_owned());
     }
 
-    /// Like [`Self::note`], but fails if the line cannot be printed, because the command is useless without it.
+    /// Like [`Self::note`], but fails if the line cannot be printed, because the command is useless
+    /// without it.
     pub fn deliver(&mut self, line: &str) -> anyhow::Result<()> {
         if self.format == Format::Text {
             print_result(line)?;
@@ -144,7 +148,8 @@ impl Change {
         }
     }
 
-    /// Adds a value for programs to the object `details` of the JSON report. The text does not show it.
+    /// Adds a value for programs to the object `details` of the JSON report. The text does not show
+    /// it.
     pub fn detail(&mut self, name: &str, value: impl Into<Value>) {
         self.details.insert(name.to_owned(), value.into());
     }
@@ -157,7 +162,8 @@ impl Change {
     }
 }
 
-/// Runs a command that changes something, and reports its result. `command` is its name, such as "arbiters set".
+/// Runs a command that changes something, and reports its result. `command` is its name, such as
+/// "arbiters set".
 pub fn run(
     context: &Context,
     command: &str,
@@ -231,7 +237,8 @@ struct Report<'a> {
     dry_run: bool,
     succeeded: bool,
     error: Option<String>,
-    /// Changes that were made, also if a later one failed. With `dry_run`, those that would be made.
+    /// Changes that were made, also if a later one failed. With `dry_run`, those that would be
+    /// made.
     steps: &'a [String],
     notes: &'a [String],
     details: &'a Map<String, Value>,

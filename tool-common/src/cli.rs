@@ -1,6 +1,7 @@
 //! The front end of both tools: turns a command line into a typed command.
 //!
-//! clap parses subcommands. [`command_line`](crate::command_line) parses the options of the C tools and of earlier releases.
+//! clap parses subcommands. [`command_line`](crate::command_line) parses the options of the C tools
+//! and of earlier releases.
 
 use crate::answer::Source;
 use crate::command_line::{Form, Invocation, Task, UsageError};
@@ -85,7 +86,8 @@ pub fn run<C: Commands>(
     C::TOOL.code(exit)
 }
 
-/// Returns the declaration of a tool, from which `--help`, the manual page and the completions follow.
+/// Returns the declaration of a tool, from which `--help`, the manual page and the completions
+/// follow.
 pub fn declaration<C: Commands>() -> clap::Command {
     let name = C::TOOL.name;
     let examples: Vec<String> = C::EXAMPLES
@@ -207,7 +209,8 @@ fn parse_subcommand<C: Commands>(usual_socket: &str, args: &[OsString]) -> Parse
     }
 }
 
-/// Parses a command line with a subcommand. The error can also be the text of `--help` or `--version`.
+/// Parses a command line with a subcommand. The error can also be the text of `--help` or
+/// `--version`.
 pub fn typed<C: Commands>(
     usual_socket: &str,
     args: &[OsString],
@@ -251,7 +254,8 @@ fn without_careless_shutdown(mut error: clap::Error) -> clap::Error {
     error
 }
 
-/// Names the subcommand that is most similar to a long option on this command line, if there is one.
+/// Names the subcommand that is most similar to a long option on this command line, if there is
+/// one.
 fn suggest_command<C: Commands>(args: &[OsString]) {
     let name = C::TOOL.name;
     let is_unknown = |arg: &&OsString| {

@@ -1,7 +1,8 @@
 //! Asks sources that may hang: programs, name servers, disks and corosync.
 //!
-//! A command that only looks runs [`within`] a time limit. The limit applies to every question that its thread asks, and to
-//! the questions that those ask in turn. Outside of `within`, a question waits for its answer.
+//! A command that only looks runs [`within`] a time limit. The limit applies to every question that
+//! its thread asks, and to the questions that those ask in turn. Outside of `within`, a question
+//! waits for its answer.
 
 use libqdevice::base::{Millis, Time};
 use libqdevice::io::clock;
@@ -29,7 +30,8 @@ impl Default for TimeoutOption {
 }
 
 impl TimeoutOption {
-    /// Returns the time limit for the questions. It leaves time for the start of the program, and for its output.
+    /// Returns the time limit for the questions. It leaves time for the start of the program, and
+    /// for its output.
     pub const fn limit(self) -> Millis {
         Millis(self.timeout.saturating_mul(1_000) - 400)
     }
@@ -40,7 +42,8 @@ const USUAL_SECONDS: u32 = 2;
 /// Time limit of `doctor`, which promises 10 s.
 pub const DOCTOR: Millis = Millis(9_300);
 
-/// Part of [`DOCTOR`] for the first questions. The rest is enough for a test connection that times out.
+/// Part of [`DOCTOR`] for the first questions. The rest is enough for a test connection that times
+/// out.
 pub const DOCTOR_FIRST_PART: Millis = Millis(3_500);
 
 /// Time in milliseconds that a question keeps for its own answer after one of its sources was late.
@@ -61,7 +64,8 @@ thread_local! {
     static LIMIT: RefCell<Option<Limit>> = const { RefCell::new(None) };
 }
 
-/// Threads of the late questions, by their source. A thread cannot be cancelled, so a source gets no second one.
+/// Threads of the late questions, by their source. A thread cannot be cancelled, so a source gets
+/// no second one.
 static OVERDUE: Mutex<BTreeMap<String, JoinHandle<()>>> = Mutex::new(BTreeMap::new());
 
 impl Limit {
@@ -85,7 +89,8 @@ pub fn within<T>(time: Millis, work: impl FnOnce() -> T) -> T {
     limit.apply(work)
 }
 
-/// Runs `work` without adding to the [`late_sources`]. The caller reports a missing answer itself, or does not need it.
+/// Runs `work` without adding to the [`late_sources`]. The caller reports a missing answer itself,
+/// or does not need it.
 pub fn unlisted<T>(work: impl FnOnce() -> T) -> T {
     let limit = Limit {
         late_sources: Arc::default(),

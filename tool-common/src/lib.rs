@@ -1,8 +1,8 @@
-//! Common code of `corosync-qnetd-tool` and `corosync-qdevice-tool`. Each tool has its own commands, tables,
-//! metrics and doctor.
+//! Common code of `corosync-qnetd-tool` and `corosync-qdevice-tool`. Each tool has its own
+//! commands, tables, metrics and doctor.
 //!
-//! For the options of the C tools, output and exit codes are the same as theirs. Most other commands
-//! need a daemon that supports JSON, which the C daemons do not.
+//! For the options of the C tools, output and exit codes are the same as theirs. Most other
+//! commands need a daemon that supports JSON, which the C daemons do not.
 
 pub mod address;
 pub mod answer;

@@ -1,7 +1,8 @@
 //! Finds and runs the programs of the system, within the current [time limit](crate::deadline).
 //!
-//! A late program keeps running, because no signal ends a process that waits for a disk. The standard input of its
-//! parent, `timeout`, is a locked file, so no tool starts the same command again before it has ended.
+//! A late program keeps running, because no signal ends a process that waits for a disk. The
+//! standard input of its parent, `timeout`, is a locked file, so no tool starts the same command
+//! again before it has ended.
 
 use crate::deadline::{ask, time_left};
 use rustix::fs::{FlockOperation, MemfdFlags, flock, memfd_create};
@@ -21,7 +22,8 @@ pub fn run(program: &str, args: &[&str], input: &[u8]) -> io::Result<Output> {
     let mut command = match find("timeout") {
         Some(timeout) if is_limited => {
             let mut command = Command::new(timeout);
-            // None of the programs handles this signal. SIGKILL would also end `timeout`, which must keep the lock.
+            // None of the programs handles this signal. SIGKILL would also end `timeout`, which
+            // must keep the lock.
             command.args(["-s", "VTALRM", LONGEST_RUN]);
             if input.is_empty() {
                 // SELinux logs a denial whenever a confined program such as sbd inherits the file.
@@ -91,7 +93,8 @@ fn find(program: &str) -> Option<PathBuf> {
         })
 }
 
-/// Returns the directories of `PATH`, of this tool, and of the system. Under cron or `su`, `PATH` lacks some of them.
+/// Returns the directories of `PATH`, of this tool, and of the system. Under cron or `su`, `PATH`
+/// lacks some of them.
 fn directories() -> Vec<PathBuf> {
     let mut directories = Vec::new();
     if let Some(path) = env::var_os("PATH") {
@@ -107,5 +110,6 @@ fn directories() -> Vec<PathBuf> {
 const SYSTEM: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 const LOCKS: &str = "/run/corosync-tools";
 
-/// Seconds after which a late program is killed. It might otherwise keep its lock after the fault is over.
+/// Seconds after which a late program is killed. It might otherwise keep its lock after the fault
+/// is over.
 const LONGEST_RUN: &str = "60";

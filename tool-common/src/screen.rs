@@ -27,8 +27,8 @@ impl Screen {
         is_terminal: false,
     };
 
-    /// Returns the properties of stdout. The environment variable `COLUMNS` overrides the width of the terminal. The
-    /// default width is 80.
+    /// Returns the properties of stdout. The environment variable `COLUMNS` overrides the width of
+    /// the terminal. The default width is 80.
     pub fn of_stdout() -> Self {
         let stdout = io::stdout();
         let is_terminal = stdout.is_terminal();

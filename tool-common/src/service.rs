@@ -53,7 +53,8 @@ impl Service {
                 .is_ok_and(|output| output.stdout.starts_with(b"masked"))
     }
 
-    /// Returns the ids of the user and group with which systemd starts the service. `None` if they are unknown.
+    /// Returns the ids of the user and group with which systemd starts the service. `None` if they
+    /// are unknown.
     pub fn user(self) -> Option<(u32, u32)> {
         if !has_systemd() {
             return None;
@@ -100,7 +101,8 @@ impl Service {
             .any(|unit| unit == "multi-user.target"))
     }
 
-    /// Lets the service start whenever another one does. Unlike `enable`, this never makes the other one start at boot.
+    /// Lets the service start whenever another one does. Unlike `enable`, this never makes the
+    /// other one start at boot.
     pub fn enable_beside(self, other: Self, change: &mut Change) -> Result<()> {
         change.step(&format!("Enable {}", self.0), || {
             if !has_systemd() {
@@ -171,7 +173,8 @@ impl Service {
         if !has_systemd() {
             return output_of("service", &[self.0, verb]).map(drop);
         }
-        // After too many failed starts, systemd refuses the next one. It also refuses to reset a unit that it has not loaded.
+        // After too many failed starts, systemd refuses the next one. It also refuses to reset a
+        // unit that it has not loaded.
         run("systemctl", &["reset-failed", self.0])?;
         output_of("systemctl", &[verb, self.0]).map(drop)
     }

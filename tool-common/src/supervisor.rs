@@ -1,4 +1,5 @@
-//! The words of advice that starts or stops a daemon. The image of the server has no service manager.
+//! The words of advice that starts or stops a daemon. The image of the server has no service
+//! manager.
 
 use crate::service::has_systemd;
 use libqdevice::base::shell_word;
@@ -29,7 +30,8 @@ impl Supervisor {
         }
     }
 
-    /// Returns the advice for an action such as `restart`. It names no command if the daemon may have been started in any way.
+    /// Returns the advice for an action such as `restart`. It names no command if the daemon may
+    /// have been started in any way.
     pub fn advice(self, action: &str, daemon: &str) -> String {
         if self.is_unknown(daemon) {
             format!("{action} {daemon}")
@@ -38,7 +40,8 @@ impl Supervisor {
         }
     }
 
-    /// Whether the arbiter runs with neither systemd nor our image, as it does in other people's containers.
+    /// Whether the arbiter runs with neither systemd nor our image, as it does in other people's
+    /// containers.
     pub fn is_unknown(self, daemon: &str) -> bool {
         self == Self::Systemd && daemon == "corosync-qnetd" && !has_systemd()
     }

@@ -18,7 +18,8 @@ pub fn cell(id: NodeId, name: Option<&NodeName>) -> String {
 /// The command is that of a node, because only a node can check that the other server is off.
 pub fn take_over(cluster: &ClusterReport) -> String {
     let names = cluster.names();
-    // The C daemon sends no name and has no take-over. A node that is still joining has no record of the other server.
+    // The C daemon sends no name and has no take-over. A node that is still joining has no record
+    // of the other server.
     let nodes_here = cluster.nodes.iter();
     let best = nodes_here.min_by_key(|node| (node.name.is_none(), node.joining));
     format!(

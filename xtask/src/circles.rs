@@ -80,7 +80,8 @@ fn circles(modules: &Modules) -> Vec<Vec<&str>> {
 fn definer<'a>(modules: &'a Modules, path: &str) -> Option<&'a str> {
     let mut path = path.to_owned();
     let mut definer = None;
-    // Chains of re-exports are short. The limit ends loops between different items with the same name.
+    // Chains of re-exports are short. The limit ends loops between different items with the same
+    // name.
     for _ in 0..8 {
         let mut above = path.as_str();
         while !modules.contains_key(above) {

@@ -14,7 +14,8 @@ pub(crate) struct Crate {
     pub(crate) checksum: String,
 }
 
-/// Returns the crates that the programs contain. `vendor` also has those for tests and other systems.
+/// Returns the crates that the programs contain. `vendor` also has those for tests and other
+/// systems.
 pub(crate) fn in_programs(root: &Path, vendor: &Path) -> Result<Vec<Crate>, String> {
     let command = "tree --locked -e normal --prefix none --no-dedupe \
         -p corosync-qnetd -p corosync-qdevice -p corosync-qnetd-tool \

@@ -92,7 +92,8 @@ fn vendor(tree: &Path) -> Outcome {
     Ok(())
 }
 
-/// Removes the compiled files of a crate. They serve its tests or other systems, and a source package must not have any.
+/// Removes the compiled files of a crate. They serve its tests or other systems, and a source
+/// package must not have any.
 fn remove_binaries(folder: &Path) -> Outcome {
     let list = folder.join(".cargo-checksum.json");
     let mut checksums: Value = serde_json::from_str(&files::read(&list)?)
@@ -145,9 +146,11 @@ fn strip_crate(folder: &Path) -> Outcome {
     )
 }
 
-/// Writes `debian/changelog` with the date of the commit, and creates `debian/watch` and the rpm spec file from their templates.
+/// Writes `debian/changelog` with the date of the commit, and creates `debian/watch` and the rpm
+/// spec file from their templates.
 ///
-/// The spec must not read its values from the tarball: `dnf builddep` and `rpmlint` parse it without its sources.
+/// The spec must not read its values from the tarball: `dnf builddep` and `rpmlint` parse it
+/// without its sources.
 fn fill_in(tree: &Path, version: &str, date: &str, crates: &[Crate]) -> Outcome {
     let package = package_version(version);
     let control = files::read(&tree.join("debian/control"))?;

@@ -26,7 +26,8 @@ const fn gate(
     Gate { name, tool, check }
 }
 
-/// The gates that compile nothing. Each gate that is our own code has a planted fault in `gates/tests.rs`.
+/// The gates that compile nothing. Each gate that is our own code has a planted fault in
+/// `gates/tests.rs`.
 const OF_SOURCES: &[Gate] = &[
     gate("formatting", &[env!("CARGO"), "fmt"], formatting),
     gate("units", &["systemd-analyze"], packaging::check_units),

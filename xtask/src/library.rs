@@ -1,11 +1,13 @@
-//! `cargo xtask library`: compares the public items of `libqdevice` with a release, by cargo-semver-checks.
+//! `cargo xtask library`: compares the public items of `libqdevice` with a release, by
+//! cargo-semver-checks.
 
 use crate::run::{Outcome, output};
 use crate::setup;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-/// Sources in which every break counts: `base`, `wire`, and the types through which a driver uses the machines.
+/// Sources in which every break counts: `base`, `wire`, and the types through which a driver uses
+/// the machines.
 const STABLE: [&str; 9] = [
     "src/base/",
     "src/wire/",

@@ -1,4 +1,5 @@
-//! Finds out what this machine permits, by trying it. Root in a container may do less than root on a host.
+//! Finds out what this machine permits, by trying it. Root in a container may do less than root on
+//! a host.
 
 use std::fs::{self, OpenOptions};
 use std::path::Path;

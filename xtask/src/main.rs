@@ -78,7 +78,8 @@ enum Task {
         /// Key of gpg; docs/reference/repository.md shows how to create it
         key: String,
     },
-    /// Build the files that a release publishes, in target/release-files, and install from them (needs root)
+    /// Build the files that a release publishes, in target/release-files, and install from them
+    /// (needs root)
     Release(ReleaseOptions),
     /// Install the packages that the tests and the demo need; without root, list them
     Setup,

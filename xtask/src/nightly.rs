@@ -69,7 +69,8 @@ pub(crate) fn run(root: &Path, options: &Options) -> Outcome {
     fail_if_any(&failures)
 }
 
-/// Returns the prefixes of test names that an argument stands for. Without a stage, it refers to `source`.
+/// Returns the prefixes of test names that an argument stands for. Without a stage, it refers to
+/// `source`.
 ///
 /// `packages-deb`, the spelling of earlier releases, stands for `packages::deb`.
 fn expand(name: &str) -> Vec<String> {

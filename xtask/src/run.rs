@@ -59,7 +59,8 @@ pub(crate) fn cargo_tool(root: &Path, tool: &str, args: &[&str]) -> Outcome {
     status_of(command, &format!("cargo {tool}"))
 }
 
-/// Returns the command of a script in `tests/packages`, with a time limit, because a broken package can make it hang.
+/// Returns the command of a script in `tests/packages`, with a time limit, because a broken package
+/// can make it hang.
 pub(crate) fn package_script(root: &Path, name: &str) -> Command {
     let mut limited = Command::new("timeout");
     // Without --foreground, Ctrl-C would not reach the script.

@@ -5,7 +5,8 @@ use crate::dist::Tarball;
 use std::fs;
 use std::path::PathBuf;
 
-/// Writes the crates that the programs contain into a file beside the tarball, and returns its path.
+/// Writes the crates that the programs contain into a file beside the tarball, and returns its
+/// path.
 pub(crate) fn make(tarball: &Tarball) -> Result<PathBuf, String> {
     let tree = tarball.path.with_extension("").with_extension("");
     let path = tree.with_file_name(format!("corosync-qdevice-{}.cdx.json", tarball.version));

@@ -1,4 +1,5 @@
-//! Installs the required system packages. Only lists them if it may not install them, or on other systems than Debian.
+//! Installs the required system packages. Only lists them if it may not install them, or on other
+//! systems than Debian.
 
 use crate::machine;
 use crate::run::{Outcome, beside_xtask, status_of, step};
@@ -46,7 +47,8 @@ const fn module(name: &'static str, package: &'static str) -> Need {
     Need { thing, package }
 }
 
-/// Configuration of the system bus, from which the tests derive their own. `dbus-daemon` does not depend on its package.
+/// Configuration of the system bus, from which the tests derive their own. `dbus-daemon` does not
+/// depend on its package.
 const SYSTEM_BUS: Need = Need {
     thing: Thing::File("/usr/share/dbus-1/system.conf"),
     package: "dbus-system-bus-common",
@@ -66,7 +68,8 @@ pub(crate) const CLUSTER: &[Need] = &[
     program("nsenter", "util-linux"),
 ];
 
-/// Further packages that the quick tests need. A test that skips without a package needs a line here or below, or CI fails.
+/// Further packages that the quick tests need. A test that skips without a package needs a line
+/// here or below, or CI fails.
 const QUICK_TESTS: &[Need] = &[
     library("libsoftokn3.so", "libnss3"),
     program("corosync-qnetd", "corosync-qnetd"),
@@ -243,7 +246,8 @@ const APT_SCRIPTS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/apt");
 
 /// Runs apt-get so that new packages do not start their daemons.
 ///
-/// Only this run finds the stand-ins for the programs that start services, so an interruption leaves nothing to undo.
+/// Only this run finds the stand-ins for the programs that start services, so an interruption
+/// leaves nothing to undo.
 fn apt(words: &[&str]) -> Outcome {
     let path = format!("DPkg::Path={APT_SCRIPTS}/no-services:/usr/sbin:/usr/bin:/sbin:/bin");
     let mut command = Command::new("/usr/bin/apt-get");

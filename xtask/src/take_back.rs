@@ -1,4 +1,5 @@
-//! Checks that the patches with known faults still fit the code. Only a nightly campaign applies them.
+//! Checks that the patches with known faults still fit the code. Only a nightly campaign applies
+//! them.
 
 use crate::run::{Outcome, status_of};
 use std::fs;
@@ -7,7 +8,8 @@ use std::process::Command;
 
 const FOLDER: &str = "tests/sim/take-back";
 
-/// Fails for each patch whose context has changed. With fuzz, it could put its fault into another place.
+/// Fails for each patch whose context has changed. With fuzz, it could put its fault into another
+/// place.
 pub(crate) fn check(root: &Path) -> Outcome {
     let mut outdated = Vec::new();
     for entry in fs::read_dir(root.join(FOLDER)).map_err(|e| format!("{FOLDER}: {e}"))? {

@@ -1,4 +1,5 @@
-//! Checks that only `[workspace.package]` of the top `Cargo.toml` contains the version, beside `debian/changelog`.
+//! Checks that only `[workspace.package]` of the top `Cargo.toml` contains the version, beside
+//! `debian/changelog`.
 
 use crate::run::Outcome;
 use std::fs;

@@ -1,4 +1,5 @@
-//! Server that does hardly any work: it answers every message at once and gives every node the vote.
+//! Server that does hardly any work: it answers every message at once and gives every node the
+//! vote.
 //!
 //! No server that speaks the protocol can cost much less.
 

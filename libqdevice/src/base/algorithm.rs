@@ -1,8 +1,9 @@
 use super::words::words;
 
 words! {
-    /// Decision algorithm of a cluster. The word is the name in corosync.conf (`quorum.device.net.algorithm`), the text
-    /// that of the status commands and of `corosync-qnetd -v`. [C: msg.h, enum `tlv_decision_algorithm_type`]
+    /// Decision algorithm of a cluster. The word is the name in corosync.conf
+    /// (`quorum.device.net.algorithm`), the text that of the status commands and of
+    /// `corosync-qnetd -v`. [C: msg.h, enum `tlv_decision_algorithm_type`]
     pub enum Algorithm {
         /// Gives every partition the vote; only for tests of the protocol.
         Test = "test", "Test";

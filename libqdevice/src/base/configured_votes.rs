@@ -1,8 +1,8 @@
 //! Arithmetic of votequorum: which partitions can be quorate with the votes in corosync.conf.
 //!
-//! A node's expected votes depend on what it has seen. They are lowest right after its corosync has started or reloaded
-//! the file, so every function here assumes that moment. [C: `votequorum_readconfig` and `recalculate_quorum` in
-//! exec/votequorum.c]
+//! A node's expected votes depend on what it has seen. They are lowest right after its corosync has
+//! started or reloaded the file, so every function here assumes that moment. [C:
+//! `votequorum_readconfig` and `recalculate_quorum` in exec/votequorum.c]
 
 use super::{Algorithm, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
@@ -16,7 +16,8 @@ pub struct ConfiguredVotes {
 }
 
 impl ConfiguredVotes {
-    /// Creates the votes from `quorum_votes` of every configured node, `quorum.device.votes` and `quorum.expected_votes`.
+    /// Creates the votes from `quorum_votes` of every configured node, `quorum.device.votes` and
+    /// `quorum.expected_votes`.
     pub fn new(
         node_votes: BTreeMap<NodeId, u32>,
         device_votes: Option<u32>,
@@ -26,7 +27,8 @@ impl ConfiguredVotes {
         let default_of_device = of_nodes.saturating_sub(1);
         let expected_at_start = match (expected_votes, device_votes) {
             (Some(expected @ 1..), _) => u64::from(expected),
-            // corosync only adds the device's votes to the expected votes if they are not configured explicitly.
+            // corosync only adds the device's votes to the expected votes if they are not
+            // configured explicitly.
             (None | Some(0), Some(_)) => of_nodes,
             (None | Some(0), None) => of_nodes + default_of_device,
         };
@@ -52,32 +54,37 @@ impl ConfiguredVotes {
         self.nodes.values().copied().map(u64::from).sum()
     }
 
-    /// Returns the total votes of `nodes`. A node that is not configured is assumed to have one vote.
+    /// Returns the total votes of `nodes`. A node that is not configured is assumed to have one
+    /// vote.
     pub fn votes_of(&self, nodes: impl IntoIterator<Item = NodeId>) -> u64 {
         let votes = |node| u64::from(self.nodes.get(&node).copied().unwrap_or(1));
         nodes.into_iter().map(votes).sum()
     }
 
-    /// Returns the expected votes just after corosync has read corosync.conf, before it has seen any other node.
+    /// Returns the expected votes just after corosync has read corosync.conf, before it has seen
+    /// any other node.
     pub const fn expected_at_start(&self) -> u64 {
         self.expected_at_start
     }
 
-    /// Whether a partition can be quorate without the device's vote. `votes` is the total of its members' votes.
+    /// Whether a partition can be quorate without the device's vote. `votes` is the total of its
+    /// members' votes.
     pub fn is_quorate_without_device(&self, votes: u64) -> bool {
         votes >= self.lowest_quorum(votes)
     }
 
-    /// Whether the configured nodes outside a partition can be quorate while the device casts no vote.
+    /// Whether the configured nodes outside a partition can be quorate while the device casts no
+    /// vote.
     pub fn are_absent_quorate(&self, is_member: impl Fn(NodeId) -> bool) -> bool {
         let absent = self.nodes.keys().copied().filter(|node| !is_member(*node));
         self.is_quorate_without_device(self.votes_of(absent))
     }
 
-    /// Whether `wait_for_all` prevents every incomplete partition from becoming quorate, even with the device's vote.
+    /// Whether `wait_for_all` prevents every incomplete partition from becoming quorate, even with
+    /// the device's vote.
     ///
-    /// Despite its name, `wait_for_all` waits for the expected number of votes rather than for all nodes. In some configurations, the device's
-    /// votes can therefore make up for a missing node.
+    /// Despite its name, `wait_for_all` waits for the expected number of votes rather than for all
+    /// nodes. In some configurations, the device's votes can therefore make up for a missing node.
     pub fn waits_for_every_node(&self) -> bool {
         let lightest = self.nodes.values().copied().min().unwrap_or(0);
         self.node_votes() - u64::from(lightest) + self.device < self.expected_at_start
@@ -88,7 +95,8 @@ impl ConfiguredVotes {
         self.expected_at_start.max(self.node_votes() + self.device) > MAX_EXPECTED_VOTES
     }
 
-    /// Whether the configuration allows two quorate partitions: one that gets the vote from `algorithm`, and one that does not need the vote.
+    /// Whether the configuration allows two quorate partitions: one that gets the vote from
+    /// `algorithm`, and one that does not need the vote.
     ///
     /// Also returns true if the cluster has more votes than votequorum supports.
     pub fn allows_split_brain(&self, algorithm: Algorithm) -> bool {
@@ -108,9 +116,11 @@ impl ConfiguredVotes {
         })
     }
 
-    /// Returns the number of votes that a freshly started partition needs for quorum. `votes` is the total of its members' votes.
+    /// Returns the number of votes that a freshly started partition needs for quorum. `votes` is
+    /// the total of its members' votes.
     ///
-    /// votequorum raises the expected votes to the sum of the members' and the device's votes, even if the device is not voting.
+    /// votequorum raises the expected votes to the sum of the members' and the device's votes, even
+    /// if the device is not voting.
     fn lowest_quorum(&self, votes: u64) -> u64 {
         self.expected_at_start.max(votes + self.device) / 2 + 1
     }
@@ -127,8 +137,8 @@ impl ConfiguredVotes {
     }
 }
 
-/// Highest number of expected votes that votequorum supports. With more votes, the quorum would not fit in the eight bits that votequorum uses
-/// for it.
+/// Highest number of expected votes that votequorum supports. With more votes, the quorum would not
+/// fit in the eight bits that votequorum uses for it.
 const MAX_EXPECTED_VOTES: u64 = 509;
 
 #[cfg(test)]

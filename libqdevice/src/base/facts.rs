@@ -20,7 +20,8 @@ pub struct Facts<'a> {
     pub reason: Option<&'static str>,
     /// Hook or heuristics command that the log line is about.
     pub program: Option<&'a str>,
-    /// Kind of a failure among those with one reason, used only by the rate limit. Numbers in it, such as times, do not count.
+    /// Kind of a failure among those with one reason, used only by the rate limit. Numbers in it,
+    /// such as times, do not count.
     pub detail: Option<&'a str>,
     /// Whether repeats of the line are rate limited.
     pub repeats: Repeats,
@@ -37,6 +38,7 @@ pub enum Repeats {
     ///
     /// A repeat has the same reason, cluster, node, address, program and detail.
     Counted,
-    /// Writes every line, and ends the counting for its peer. The counts come first. Used when a peer works again.
+    /// Writes every line, and ends the counting for its peer. The counts come first. Used when a
+    /// peer works again.
     Ended,
 }

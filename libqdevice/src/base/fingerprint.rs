@@ -8,14 +8,16 @@ pub struct Fingerprint(pub [u8; 32]);
 impl Fingerprint {
     /// Parses the fingerprint at the start of a text. Returns it with the text that follows.
     ///
-    /// Accepts what openssl, certutil, browsers and our programs print: 64 digits of either case, in one
-    /// piece or in groups of the same size, after an optional label such as `SHA256 Fingerprint=`.
+    /// Accepts what openssl, certutil, browsers and our programs print: 64 digits of either case,
+    /// in one piece or in groups of the same size, after an optional label such as
+    /// `SHA256 Fingerprint=`.
     pub fn parse_start(text: &str) -> Result<(Self, &str), InvalidFingerprint> {
         let mut rest = Self::skip_label(text);
         let size = count_digits(rest);
         let separator = rest[size..].chars().next().filter(|c| !c.is_alphanumeric());
         let mut digits = String::new();
-        // Further groups of the same form are read too. They belong to a longer hash or a second fingerprint, and are rejected.
+        // Further groups of the same form are read too. They belong to a longer hash or a second
+        // fingerprint, and are rejected.
         while size > 0 && count_digits(rest) == size {
             digits.push_str(&rest[..size]);
             rest = &rest[size..];
@@ -36,7 +38,8 @@ impl Fingerprint {
         Ok((Self(bytes), rest))
     }
 
-    /// Returns the text after the label of a fingerprint, and after invisible characters and quotes.
+    /// Returns the text after the label of a fingerprint, and after invisible characters and
+    /// quotes.
     pub fn skip_label(text: &str) -> &str {
         let mut rest = text;
         loop {

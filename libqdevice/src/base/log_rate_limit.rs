@@ -95,7 +95,8 @@ impl<T> LogRateLimit<T> {
             .collect()
     }
 
-    /// Returns the last line and the number of repeats of the subjects that have recovered. Their next lines pass again.
+    /// Returns the last line and the number of repeats of the subjects that have recovered. Their
+    /// next lines pass again.
     pub fn release_subjects(&mut self, matches: impl Fn(&str) -> bool) -> Vec<(T, u64)> {
         let mut released = Vec::new();
         for ((_, subject), entry) in &mut self.entries {
@@ -129,7 +130,8 @@ impl<T> LogRateLimit<T> {
 /// How long repeats are counted.
 const MINUTE: super::Millis = super::Millis(60_000);
 
-/// Recoveries of a subject that count in one minute. A peer that keeps failing and recovering must not flood the log.
+/// Recoveries of a subject that count in one minute. A peer that keeps failing and recovering must
+/// not flood the log.
 const MAX_RECOVERIES: u32 = 5;
 
 /// Maximum number of subjects that are counted separately.

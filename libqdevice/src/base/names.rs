@@ -20,7 +20,8 @@ impl ClusterName {
         &self.0
     }
 
-    /// Whether a name in a certificate is this name. As in NSS, the case of ASCII letters does not matter.
+    /// Whether a name in a certificate is this name. As in NSS, the case of ASCII letters does not
+    /// matter.
     pub fn matches_certified(&self, certified: &[u8]) -> bool {
         !certified.is_empty() && self.0.eq_ignore_ascii_case(certified)
     }
@@ -68,7 +69,8 @@ impl fmt::Debug for ClusterName {
     }
 }
 
-/// Whether a character is invisible, or changes how a terminal shows the text around it, as U+202E does.
+/// Whether a character is invisible, or changes how a terminal shows the text around it, as U+202E
+/// does.
 pub fn is_unprintable(c: char) -> bool {
     c.is_control()
         || matches!(
@@ -77,7 +79,8 @@ pub fn is_unprintable(c: char) -> bool {
         )
 }
 
-/// Escapes [unprintable](is_unprintable) characters, so that a text stays on one line and in its order.
+/// Escapes [unprintable](is_unprintable) characters, so that a text stays on one line and in its
+/// order.
 pub fn escape_controls(text: Cow<'_, str>) -> Cow<'_, str> {
     if !text.contains(is_unprintable) {
         return text;
@@ -89,7 +92,8 @@ pub fn escape_controls(text: Cow<'_, str>) -> Cow<'_, str> {
     Cow::Owned(escaped.collect())
 }
 
-/// Quotes a word for the shell if necessary. Writes [unprintable](is_unprintable) characters as `$'\xNN'`.
+/// Quotes a word for the shell if necessary. Writes [unprintable](is_unprintable) characters as
+/// `$'\xNN'`.
 pub fn shell_word(word: &str) -> String {
     let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_./:".contains(c);
     if !word.is_empty() && word.chars().all(is_plain) {
@@ -103,7 +107,8 @@ pub fn shell_word(word: &str) -> String {
     format!("'{}'", quoted.collect::<String>())
 }
 
-/// Formats a command that an administrator can paste. No operand can become an option, or a further command.
+/// Formats a command that an administrator can paste. No operand can become an option, or a further
+/// command.
 pub fn shell_command(command: &'static str, operands: &[impl AsRef<str>]) -> String {
     let mut words = vec![command.to_owned()];
     if operands.iter().any(|word| word.as_ref().starts_with('-')) {

@@ -2,7 +2,8 @@ use super::words::words;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// Node id in corosync: the value of `nodelist.node.N.nodeid`, or an id derived from the node's address.
+/// Node id in corosync: the value of `nodelist.node.N.nodeid`, or an id derived from the node's
+/// address.
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize,
 )]

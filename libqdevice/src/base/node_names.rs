@@ -6,7 +6,8 @@ use std::sync::Arc;
 
 /// Name of a node, for people: letters, digits, `-`, `.` and `_`.
 ///
-/// A client may send anything. So the name is harmless in tables, log lines, commands, terminals and HTML.
+/// A client may send anything. So the name is harmless in tables, log lines, commands, terminals
+/// and HTML.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Deserialize)]
 #[serde(from = "String")]
 pub struct NodeName(Arc<str>);
@@ -96,8 +97,8 @@ impl NodeNames {
         }
     }
 
-    /// Returns the name of a node for people. `None` if it does not identify the node: two nodes may have the same name, and a
-    /// number would look like an id.
+    /// Returns the name of a node for people. `None` if it does not identify the node: two nodes
+    /// may have the same name, and a number would look like an id.
     pub fn unique(&self, node: NodeId) -> Option<&NodeName> {
         let name = self.get(node)?;
         let is_number = name.as_str().bytes().all(|byte| byte.is_ascii_digit());

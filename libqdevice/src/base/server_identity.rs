@@ -4,8 +4,8 @@ use serde::{Deserialize, Serialize};
 
 /// Identity of a server, as far as the node knows it.
 ///
-/// Two different identities always belong to different servers. Two equal identities need not belong to the same server, because all servers
-/// that share a CA have the same identity.
+/// Two different identities always belong to different servers. Two equal identities need not
+/// belong to the same server, because all servers that share a CA have the same identity.
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize,
 )]
@@ -14,13 +14,15 @@ pub enum ServerIdentity {
     /// The node has not reached the server yet.
     #[default]
     Unknown,
-    /// The server has presented no identity. An anonymous server never matches a server with a known identity.
+    /// The server has presented no identity. An anonymous server never matches a server with a
+    /// known identity.
     Anonymous,
     Known(u64),
 }
 
 impl ServerIdentity {
-    /// Whether both identities may belong to the same server. An unknown identity matches any other.
+    /// Whether both identities may belong to the same server. An unknown identity matches any
+    /// other.
     pub fn may_be(self, other: Self) -> bool {
         self == other || self.is_unknown() || other.is_unknown()
     }

@@ -14,7 +14,8 @@ pub enum StoredFault {
     Version { found: u64, supported: u64 },
 }
 
-/// Checks the version of stored data. `supported` lists the versions that the program can read, the newest last.
+/// Checks the version of stored data. `supported` lists the versions that the program can read, the
+/// newest last.
 ///
 /// `None` stands for version 1: the first version of a format has no number.
 ///

@@ -1,7 +1,8 @@
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// Monotonic time in milliseconds. The daemon or test that drives the state machine chooses the origin.
+/// Monotonic time in milliseconds. The daemon or test that drives the state machine chooses the
+/// origin.
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize,
 )]

@@ -3,13 +3,15 @@ use super::words::{clauses, words};
 words! {
     /// Reason for a vote.
     ///
-    /// The texts: a clause for sentences, then the log line of the server if a partition gets the vote for this reason.
+    /// The texts: a clause for sentences, then the log line of the server if a partition gets the
+    /// vote for this reason.
     pub enum VoteReason {
         /// There is no other partition.
         Alone = "alone", "no other partition is connected to this arbiter", "no other partition is connected";
         /// The chosen partition has more than half of the nodes.
         Majority = "majority", "it has more than half of the configured nodes", "majority of the configured nodes";
-        /// The chosen partition has the highest score, based on its connected nodes and their heuristics.
+        /// The chosen partition has the highest score, based on its connected nodes and their
+        /// heuristics.
         Score = "score",
             "it has more nodes that are connected to this arbiter or pass the heuristics than any other partition",
             "higher score of connected nodes and heuristics";
@@ -21,7 +23,8 @@ words! {
         Active = "active", "it is already active or was chosen before, and only better heuristics results would move the vote", "keeps the vote";
         /// The chosen partition contains the tie-breaker node.
         TieBreaker = "tie-breaker", "the partitions are tied, and it contains the tie-breaker node", "tie-breaker";
-        /// No partition contains the tie-breaker node, so the one with the lowest connected node id gets the vote.
+        /// No partition contains the tie-breaker node, so the one with the lowest connected node id
+        /// gets the vote.
         LowestConnected = "lowest-connected",
             "the partitions are tied, none contains the tie-breaker node, and it has the connected node with the lowest id",
             "lowest connected node id";
@@ -29,7 +32,8 @@ words! {
         Usable = "usable",
             "the higher-ranked partition cannot become quorate, even with the vote",
             "the other partition cannot become quorate";
-        /// The node list of a higher-ranked partition differs from that of nodes that may be quorate without the vote.
+        /// The node list of a higher-ranked partition differs from that of nodes that may be
+        /// quorate without the vote.
         NodeList = "node-list",
             "the node list of the higher-ranked partition differs from that of nodes that may be quorate without the vote",
             "the other partition has a different node list";
@@ -51,11 +55,13 @@ words! {
         ServerLost = "server-lost", "the connection to the arbiter was lost";
         /// The node disconnected because the arbiter did not respond in time.
         ServerSilent = "server-silent", "the arbiter did not respond in time";
-        /// The node disconnected because its daemon was suspended for longer than the arbiter's timeout.
+        /// The node disconnected because its daemon was suspended for longer than the arbiter's
+        /// timeout.
         Overslept = "overslept", "this process was suspended for longer than the arbiter's timeout";
         /// The node does not have the votes of a majority of the arbiters.
         TooFewServers = "too-few-servers", "this node does not have the votes of a majority of the arbiters";
-        /// The node is withholding the vote, because the nodes outside its partition could be quorate without it.
+        /// The node is withholding the vote, because the nodes outside its partition could be
+        /// quorate without it.
         AbsentQuorate = "absent-quorate", "the absent nodes could be quorate without the vote";
         /// An administrator has forced the vote on the node.
         Forced = "forced", "an administrator has forced it";

@@ -1,11 +1,16 @@
-//! The timeouts that limit a vote. They are defined together because they must be consistent for every configuration.
+//! The timeouts that limit a vote. They are defined together because they must be consistent for
+//! every configuration.
 //!
-//! - votequorum keeps a vote for `quorum.device.timeout` after the last poll, even if the daemon is killed.
+//! - votequorum keeps a vote for `quorum.device.timeout` after the last poll, even if the daemon is
+//!   killed.
 //! - A node withdraws its vote when its [`lease`] expires.
-//! - The server waits for a disconnected node's vote to expire: see [`silent`], [`silent_c`] and [`killed`].
-//! - A node whose ring has lost the token needs extra time to lose its quorum: see [`without_token`].
+//! - The server waits for a disconnected node's vote to expire: see [`silent`], [`silent_c`] and
+//!   [`killed`].
+//! - A node whose ring has lost the token needs extra time to lose its quorum: see
+//!   [`without_token`].
 //!
-//! All but the last are multiples of the node's heartbeat, which is derived from the timeout. docs/design/safety.md has a timeline.
+//! All but the last are multiples of the node's heartbeat, which is derived from the timeout.
+//! docs/design/safety.md has a timeline.
 
 use super::Millis;
 
@@ -15,19 +20,22 @@ const LEASE_TENTHS: u64 = 14;
 const WAIT_TENTHS: u64 = 15;
 /// Assumed maximum difference between the clock rates of a node and a server, in percent.
 const DRIFT_PERCENT: u64 = 1;
-/// Assumed maximum delay between the guard's decision and the poll reaching votequorum, in percent of the timeout.
+/// Assumed maximum delay between the guard's decision and the poll reaching votequorum, in percent
+/// of the timeout.
 const POLL_DELAY_PERCENT: u64 = 6;
 
-/// Whether a node's vote ends before the server's `wait` is over, even if the node's clock is slow and its last poll is late.
-/// docs/design/safety.md calls this the lease inequality.
+/// Whether a node's vote ends before the server's `wait` is over, even if the node's clock is slow
+/// and its last poll is late. docs/design/safety.md calls this the lease inequality.
 const fn vote_ends_in_time(timeout: u64, lease: u64, wait: u64) -> bool {
     lease * (100 + DRIFT_PERCENT) + timeout * POLL_DELAY_PERCENT <= wait * 100
 }
 
-/// Returns the heartbeat for a given `quorum.device.timeout`. As in the C program, the heartbeat is four fifths of the timeout.
+/// Returns the heartbeat for a given `quorum.device.timeout`. As in the C program, the heartbeat is
+/// four fifths of the timeout.
 ///
-/// The result is clamped between `min` and `max`. A low `max` could make the lease shorter than the timeout, so `max` is first raised to at
-/// least [`LONGEST`], the longest heartbeat that servers accept by default.
+/// The result is clamped between `min` and `max`. A low `max` could make the lease shorter than the
+/// timeout, so `max` is first raised to at least [`LONGEST`], the longest heartbeat that servers
+/// accept by default.
 pub fn heartbeat(timeout: Millis, min: Millis, max: Millis) -> Millis {
     millis(four_fifths(timeout)).max(min).min(max.max(LONGEST))
 }
@@ -39,12 +47,14 @@ const fn four_fifths(length: Millis) -> u64 {
 /// Longest heartbeat that servers accept by default.
 pub const LONGEST: Millis = Millis(120_000);
 
-/// Returns the length of a node's lease, measured from when the node sent its last answered request.
+/// Returns the length of a node's lease, measured from when the node sent its last answered
+/// request.
 ///
-/// The lease usually lasts 1.4 heartbeats. If necessary, it is shortened to end `MARGIN` before the server's timeout ([`silent`]), but it is
-/// never shorter than votequorum's timeout.
+/// The lease usually lasts 1.4 heartbeats. If necessary, it is shortened to end `MARGIN` before the
+/// server's timeout ([`silent`]), but it is never shorter than votequorum's timeout.
 pub fn lease(heartbeat: Millis) -> Millis {
-    // All terms of the inequality scale with the timeout, so checking one value is enough. A test covers rounding and clamping.
+    // All terms of the inequality scale with the timeout, so checking one value is enough. A test
+    // covers rounding and clamping.
     const {
         let timeout = Millis(10_000);
         let tenth = four_fifths(timeout) / 10;
@@ -59,44 +69,51 @@ pub fn lease(heartbeat: Millis) -> Millis {
     millis(length.max(times(heartbeat, 5) / 4 + 1))
 }
 
-/// Returns how long after the start of a lease the node may cast the vote. A vote cast later would stay in effect beyond the end of the lease.
+/// Returns how long after the start of a lease the node may cast the vote. A vote cast later would
+/// stay in effect beyond the end of the lease.
 ///
-/// The lease starts when a request is sent, but cannot be used until the reply arrives. A node whose round-trip time exceeds this window
-/// therefore cannot cast the vote.
+/// The lease starts when a request is sent, but cannot be used until the reply arrives. A node
+/// whose round-trip time exceeds this window therefore cannot cast the vote.
 pub fn poll_window(heartbeat: Millis, timeout: Millis) -> Millis {
     Millis(lease(heartbeat).0.saturating_sub(timeout.0))
 }
 
-/// Returns the longer heartbeat to use on a slow link, where the round-trip time exceeds the usual [`poll_window`].
+/// Returns the longer heartbeat to use on a slow link, where the round-trip time exceeds the usual
+/// [`poll_window`].
 ///
-/// The heartbeat is multiplied by a fixed factor, regardless of the round-trip time. This lets a restarted server calculate the longest lease
-/// that it may have granted: see [`after_restart`].
+/// The heartbeat is multiplied by a fixed factor, regardless of the round-trip time. This lets a
+/// restarted server calculate the longest lease that it may have granted: see [`after_restart`].
 pub fn slow_heartbeat(heartbeat: Millis) -> Millis {
     millis(times(heartbeat, 5) / 4).min(LONGEST).max(heartbeat)
 }
 
-/// Returns how long a restarted server waits for leases from before the restart to expire. `heartbeat` is the nodes' usual heartbeat.
+/// Returns how long a restarted server waits for leases from before the restart to expire.
+/// `heartbeat` is the nodes' usual heartbeat.
 pub fn after_restart(heartbeat: Millis) -> Millis {
     silent(slow_heartbeat(heartbeat))
 }
 
-/// Minimum time between the end of a lease and the server's timeout, in milliseconds. It does not apply to heartbeats below 1 s.
+/// Minimum time between the end of a lease and the server's timeout, in milliseconds. It does not
+/// apply to heartbeats below 1 s.
 const MARGIN: u64 = 250;
 
-/// Returns how long the server waits for a silent node's lease to expire, measured from the node's last message.
+/// Returns how long the server waits for a silent node's lease to expire, measured from the node's
+/// last message.
 pub fn silent(heartbeat: Millis) -> Millis {
     millis(times(heartbeat, WAIT_TENTHS) / 10)
 }
 
-/// Returns the longest heartbeat that lets the server time out a silent node within `limit`, with one second to spare.
+/// Returns the longest heartbeat that lets the server time out a silent node within `limit`, with
+/// one second to spare.
 pub fn heartbeat_within(limit: Millis) -> Millis {
     millis(u64::from(limit.0.saturating_sub(1_000)) * 10 / WAIT_TENTHS)
 }
 
 /// Returns a usable heartbeat that does not exceed `longest`.
 ///
-/// A value slightly below the usual heartbeat is not usable, because it would leave almost no [`poll_window`]. Such a value is reduced to 0.7 ×
-/// `timeout`, which makes the lease shorter than `timeout`. With a lease that short, the guard lets the node poll at any time while its ring is
+/// A value slightly below the usual heartbeat is not usable, because it would leave almost no
+/// [`poll_window`]. Such a value is reduced to 0.7 × `timeout`, which makes the lease shorter than
+/// `timeout`. With a lease that short, the guard lets the node poll at any time while its ring is
 /// quorate without the vote.
 pub fn usable_heartbeat(longest: Millis, timeout: Millis) -> Millis {
     if u64::from(longest.0) >= four_fifths(timeout) {
@@ -105,53 +122,60 @@ pub fn usable_heartbeat(longest: Millis, timeout: Millis) -> Millis {
     longest.min(millis(times(timeout, 7) / 10))
 }
 
-/// Returns how long the server waits for a silent C node's vote to end, measured from the node's last message.
+/// Returns how long the server waits for a silent C node's vote to end, measured from the node's
+/// last message.
 ///
-/// The wait is 3.3 heartbeats. A C daemon takes up to two heartbeats to withdraw its vote. If the daemon is killed just before it does so,
-/// votequorum keeps the vote for another 1.25 heartbeats. The remainder is a margin for clock drift.
+/// The wait is 3.3 heartbeats. A C daemon takes up to two heartbeats to withdraw its vote. If the
+/// daemon is killed just before it does so, votequorum keeps the vote for another 1.25 heartbeats.
+/// The remainder is a margin for clock drift.
 pub fn silent_c(heartbeat: Millis) -> Millis {
     millis(times(heartbeat, 33) / 10)
 }
 
-/// Returns how long a silent C node can keep the vote if its daemon is still running. The time is measured from the node's last message, and
-/// includes a margin.
+/// Returns how long a silent C node can keep the vote if its daemon is still running. The time is
+/// measured from the node's last message, and includes a margin.
 pub fn running_c(heartbeat: Millis) -> Millis {
     millis(times(heartbeat, 23) / 10)
 }
 
-/// Returns how long votequorum keeps the vote of a killed daemon. This is `quorum.device.timeout` plus a margin for clock drift.
+/// Returns how long votequorum keeps the vote of a killed daemon. This is `quorum.device.timeout`
+/// plus a margin for clock drift.
 pub fn killed(heartbeat: Millis) -> Millis {
     millis(times(heartbeat, 13) / 10)
 }
 
-/// Returns how long votequorum waits for a poll in a new ring, plus a margin. By default, votequorum waits three times `quorum.device.timeout`.
+/// Returns how long votequorum waits for a poll in a new ring, plus a margin. By default,
+/// votequorum waits three times `quorum.device.timeout`.
 ///
-/// A partition that needs the vote loses quorum if it does not get the vote within this time. With `wait_for_all`, a later vote cannot restore
-/// that quorum.
+/// A partition that needs the vote loses quorum if it does not get the vote within this time. With
+/// `wait_for_all`, a later vote cannot restore that quorum.
 pub fn membership(heartbeat: Millis) -> Millis {
     millis(times(heartbeat, 4))
 }
 
-/// Returns the longest `sync_timeout` that the guard assumes for an absent node with this heartbeat. The result is three times that node's
-/// `quorum.device.timeout`.
+/// Returns the longest `sync_timeout` that the guard assumes for an absent node with this
+/// heartbeat. The result is three times that node's `quorum.device.timeout`.
 pub fn longest_sync_timeout(heartbeat: Millis) -> Millis {
     millis(times(heartbeat, 15) / 4)
 }
 
-/// Returns how long a ring with several nodes may stay quorate after the vote is withdrawn, including a margin.
+/// Returns how long a ring with several nodes may stay quorate after the vote is withdrawn,
+/// including a margin.
 ///
-/// If the token is lost, votequorum only recalculates the quorum in the next ring, which starts after `ring_time`.
+/// If the token is lost, votequorum only recalculates the quorum in the next ring, which starts
+/// after `ring_time`.
 pub fn without_token(ring_time: Millis) -> Millis {
     millis(times(ring_time, 11) / 10).min(LONGEST_WITHOUT_TOKEN)
 }
 
-/// Upper limit for [`without_token`], so that a client cannot make the server wait indefinitely. The limit allows for a `totem.token` of up to 80 s.
+/// Upper limit for [`without_token`], so that a client cannot make the server wait indefinitely.
+/// The limit allows for a `totem.token` of up to 80 s.
 pub const LONGEST_WITHOUT_TOKEN: Millis = Millis(200_000);
 
 /// Returns the interval between a node's echo requests, provided that the server answers them.
 ///
-/// Each answered request renews the lease. The interval is shorter than the heartbeat, so that most of the lease remains when a network failure
-/// starts.
+/// Each answered request renews the lease. The interval is shorter than the heartbeat, so that most
+/// of the lease remains when a network failure starts.
 pub fn echo(heartbeat: Millis) -> Millis {
     let every = (heartbeat.0 / 8).clamp(MIN_ECHO_INTERVAL, MAX_ECHO_INTERVAL);
     Millis(every.min(heartbeat.0 / 2).max(1))
@@ -163,22 +187,26 @@ pub fn missed_echo(heartbeat: Millis) -> Millis {
     millis(times(echo(heartbeat), 2))
 }
 
-/// Returns how long the server waits for corosync to merge the rings after an unreachable node has become reachable again.
+/// Returns how long the server waits for corosync to merge the rings after an unreachable node has
+/// become reachable again.
 pub fn merge(heartbeat: Millis) -> Millis {
     Millis(heartbeat.0 / 2)
 }
 
-/// Returns how long the server waits for rings to merge, given that corosync needs `ring_time` to start a new ring.
+/// Returns how long the server waits for rings to merge, given that corosync needs `ring_time` to
+/// start a new ring.
 ///
-/// The wait is proportional to `ring_time`, but is at least [`merge`] and at most one heartbeat. Larger clusters need a longer wait, because
-/// their corosync timeouts are longer and their transport (knet) takes longer to restore a link.
+/// The wait is proportional to `ring_time`, but is at least [`merge`] and at most one heartbeat.
+/// Larger clusters need a longer wait, because their corosync timeouts are longer and their
+/// transport (knet) takes longer to restore a link.
 pub(crate) fn merge_of_rings(heartbeat: Millis, ring_time: Millis) -> Millis {
     millis(times(ring_time, 6) / 10).clamp(merge(heartbeat), heartbeat)
 }
 
 /// Limits for the interval between two echo requests, in milliseconds.
 ///
-/// Intervals below the minimum have no benefit, and would add load to a C server, which is already slow to answer with thousands of nodes.
+/// Intervals below the minimum have no benefit, and would add load to a C server, which is already
+/// slow to answer with thousands of nodes.
 const MIN_ECHO_INTERVAL: u32 = 1_000;
 const MAX_ECHO_INTERVAL: u32 = 2_000;
 
@@ -212,7 +240,8 @@ mod tests {
             max in prop_oneof![Just(LONGEST.0), 1..u32::MAX],
         ) {
             let heartbeat = heartbeat(Millis(timeout), Millis(min), Millis(max));
-            // The last poll may be at the start of the lease at least, and its vote ends with the lease.
+            // The last poll may be at the start of the lease at least, and its vote ends with the
+            // lease.
             prop_assert!(lease(heartbeat) >= Millis(timeout));
             prop_assert!(slow(lease(heartbeat)) <= u64::from(silent(heartbeat).0));
             let longest_lease = lease(slow_heartbeat(heartbeat));

@@ -7,9 +7,11 @@
 /// Variant = "word", "text", "another text";
 /// ```
 ///
-/// JSON, D-Bus, hooks and the journal use the word. The other texts are optional, and each enum says what they are for.
+/// JSON, D-Bus, hooks and the journal use the word. The other texts are optional, and each enum
+/// says what they are for.
 ///
-/// A last row `_ => Variant, "text";` names the variant that readers of reports use for words of later releases.
+/// A last row `_ => Variant, "text";` names the variant that readers of reports use for words of
+/// later releases.
 macro_rules! words {
     (
         $(#[$meta:meta])*
@@ -68,7 +70,8 @@ macro_rules! words {
     };
 }
 
-/// Adds methods that return the texts of a variant: the first is a clause, the last is for the server's log. One text may be both.
+/// Adds methods that return the texts of a variant: the first is a clause, the last is for the
+/// server's log. One text may be both.
 macro_rules! clauses {
     ($name:ident) => {
         impl $name {

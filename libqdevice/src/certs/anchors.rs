@@ -1,7 +1,8 @@
 //! Decides which certificates of a database may vouch for a peer.
 //!
-//! NSS accepts any certificate as a CA that has the trust flag for it, whatever its extensions say. OpenSSL only looks
-//! at the extensions. We follow NSS, except for a certificate that may belong to a node or to the server.
+//! NSS accepts any certificate as a CA that has the trust flag for it, whatever its extensions say.
+//! OpenSSL only looks at the extensions. We follow NSS, except for a certificate that may belong to
+//! a node or to the server.
 
 use super::certificate::{basic_constraints, certified_names, issued_by, shown_name};
 use super::names::{AUTHORITY_NICKNAME, SERVER_NAME, Side};
@@ -109,7 +110,8 @@ impl Anchors {
 
     /// Returns the standing of a certificate with the trust flag of a CA.
     ///
-    /// The flag alone is not enough, because people also give it to the certificates of nodes and servers.
+    /// The flag alone is not enough, because people also give it to the certificates of nodes and
+    /// servers.
     fn standing_of_marked(&self, stored: &Stored, side: Side) -> Standing {
         let certificate = &stored.certificate;
         let is_own_issuer = self.own_issuers.iter().any(|issuer| {
@@ -201,13 +203,15 @@ impl Anchors {
         self.iter().next().is_none()
     }
 
-    /// Returns the issuers of the daemon's own certificate that the database has, beginning with the direct one.
+    /// Returns the issuers of the daemon's own certificate that the database has, beginning with
+    /// the direct one.
     #[must_use]
     pub fn own_issuers(&self) -> &[Stored] {
         &self.own_issuers
     }
 
-    /// Returns the CAs whose expiry and strength matter. A database may also contain old and unrelated ones.
+    /// Returns the CAs whose expiry and strength matter. A database may also contain old and
+    /// unrelated ones.
     #[must_use]
     pub fn in_use(&self) -> Vec<&X509> {
         if self.own_issuers.is_empty() {
@@ -242,7 +246,8 @@ fn has_same_serial(one: &X509Ref, other: &X509Ref) -> bool {
     one.serial_number() == other.serial_number() && issuers.is_ok_and(std::cmp::Ordering::is_eq)
 }
 
-/// Returns the issuers of a certificate, beginning with the direct one. Of a renewed CA, it takes the one that expires last.
+/// Returns the issuers of a certificate, beginning with the direct one. Of a renewed CA, it takes
+/// the one that expires last.
 fn issuers_of(own: &X509Ref, stored: &[(Stored, Trust)]) -> Vec<Stored> {
     let mut candidates: Vec<&Stored> = stored.iter().map(|(one, _)| one).collect();
     candidates.sort_by(|a, b| a.longest_lasting_first(b));

@@ -47,8 +47,8 @@ impl Authority {
         Self::of(certificate, key)
     }
 
-    /// Creates a CA from an existing certificate and its key. Fails if the key does not belong to the
-    /// certificate.
+    /// Creates a CA from an existing certificate and its key. Fails if the key does not belong to
+    /// the certificate.
     pub fn of(certificate: X509, key: Key) -> Result<Self, CertError> {
         let public = certificate.public_key();
         if public.is_ok_and(|public| public.public_eq(&key)) {
@@ -184,8 +184,8 @@ impl Authority {
     }
 }
 
-/// Builds a certificate for the key `public` and signs it with `key`. Without an issuer, the certificate is
-/// self-signed.
+/// Builds a certificate for the key `public` and signs it with `key`. Without an issuer, the
+/// certificate is self-signed.
 fn issue(
     profile: Profile,
     (name, hosts): (&X509NameRef, &[String]),
@@ -269,8 +269,8 @@ fn extend(
 ) -> Result<(), ErrorStack> {
     let mut basic = BasicConstraints::new();
     basic.critical();
-    // Like those of the C scripts, the other certificates may be used for everything: other programs
-    // check them as certificates of a client or of a server.
+    // Like those of the C scripts, the other certificates may be used for everything: other
+    // programs check them as certificates of a client or of a server.
     if profile == Profile::Authority {
         basic.ca().pathlen(0);
         let mut usage = KeyUsage::new();
@@ -294,7 +294,8 @@ fn extend(
 fn serial() -> Result<Asn1Integer, ErrorStack> {
     let mut bytes = [0; 16];
     openssl::rand::rand_bytes(&mut bytes)?;
-    // Makes the number positive, and longer than the serial numbers of the C scripts, which count from 1.
+    // Makes the number positive, and longer than the serial numbers of the C scripts, which count
+    // from 1.
     bytes[0] = bytes[0] & 0x7f | 0x40;
     Asn1Integer::from_bn(&*BigNum::from_slice(&bytes)?)
 }

@@ -7,9 +7,11 @@ use openssl::provider::Provider;
 use openssl::x509::X509;
 use zeroize::Zeroizing;
 
-/// A cluster's certificate and private key in PKCS#12 format, as copied from one node to the others.
+/// A cluster's certificate and private key in PKCS#12 format, as copied from one node to the
+/// others.
 ///
-/// The password is empty, as in the shell scripts of the C project. So only the file's mode protects the key.
+/// The password is empty, as in the shell scripts of the C project. So only the file's mode
+/// protects the key.
 #[derive(Debug)]
 pub struct Bundle {
     /// Certificate of the cluster.
@@ -69,7 +71,8 @@ impl Bundle {
 /// Decrypts the bundle. Old NSS versions used ciphers that need OpenSSL's legacy provider.
 fn open(file: &Pkcs12) -> Result<ParsedPkcs12_2, ErrorStack> {
     file.parse2("").or_else(|error| {
-        // This happens in FIPS mode. Without the MAC, the certificate's signature and its match with the key still show damage.
+        // This happens in FIPS mode. Without the MAC, the certificate's signature and its match
+        // with the key still show damage.
         if error.to_string().contains("PKCS12KDF") {
             return pkcs12::without_mac(file).ok_or(error)?.parse2("");
         }

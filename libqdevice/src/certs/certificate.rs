@@ -16,7 +16,8 @@ use openssl::x509::{
 };
 use std::ffi::c_int;
 
-/// Parses the first certificate of a file in DER, PEM or PKCS#7 format. A PEM file may contain any other text.
+/// Parses the first certificate of a file in DER, PEM or PKCS#7 format. A PEM file may contain any
+/// other text.
 pub fn parse_certificate(bytes: &[u8]) -> Result<X509, CertError> {
     saved_file::certificates(bytes)
         .into_iter()
@@ -39,7 +40,8 @@ pub fn parse_authority(bytes: &[u8]) -> Result<X509, CertError> {
         })
 }
 
-/// Returns whether the extension basicConstraints declares a CA. `None` if the certificate lacks the extension.
+/// Returns whether the extension basicConstraints declares a CA. `None` if the certificate lacks
+/// the extension.
 pub(super) fn basic_constraints(certificate: &X509Ref) -> Option<bool> {
     // The `openssl` crate has no function for this extension.
     let text = certificate.to_text().ok()?;
@@ -52,7 +54,8 @@ pub(super) fn basic_constraints(certificate: &X509Ref) -> Option<bool> {
 /// Returns the names a certificate is valid for: its DNS names, or its last common name if it has
 /// none.
 ///
-/// The common name is converted to UTF-8, and skipped if that fails. [NSS lib/certdb, `CERT_VerifyCertName`]
+/// The common name is converted to UTF-8, and skipped if that fails. [NSS lib/certdb,
+/// `CERT_VerifyCertName`]
 #[must_use]
 pub fn certified_names(certificate: &X509Ref) -> Vec<Vec<u8>> {
     let hosts = host_names(certificate);
@@ -86,7 +89,8 @@ pub fn issued_by(certificate: &X509Ref, authority: &X509Ref) -> bool {
     let result = authority.issued(certificate);
     let may_be_issuer = result == X509VerifyResult::OK || result.as_raw() == MAY_NOT_SIGN;
     let is_signed = may_be_issuer && signed().unwrap_or(false);
-    // A wrong signature leaves errors in the queue of this thread, which would fail its next TLS operation.
+    // A wrong signature leaves errors in the queue of this thread, which would fail its next TLS
+    // operation.
     drop(ErrorStack::get());
     is_signed
 }
@@ -98,9 +102,11 @@ pub fn certificate_der(certificate: &X509Ref) -> Result<Vec<u8>, CertError> {
         .map_err(CertError::openssl("encoding a certificate"))
 }
 
-/// Returns a number derived from the public key of a certificate. It stays the same when the certificate is renewed.
+/// Returns a number derived from the public key of a certificate. It stays the same when the
+/// certificate is renewed.
 pub fn key_number(certificate: &X509Ref) -> Result<u64, CertError> {
-    // `PKeyRef` gives the same bytes, but searches all encoders of OpenSSL. That is a tenth of the work when a server starts.
+    // `PKeyRef` gives the same bytes, but searches all encoders of OpenSSL. That is a tenth of the
+    // work when a server starts.
     let encode = |key: PKey<Public>| match key.id() {
         Id::RSA => key.rsa()?.public_key_to_der(),
         Id::EC => key.ec_key()?.public_key_to_der(),
@@ -143,7 +149,8 @@ pub struct Description {
     pub begin: DateTime<Utc>,
     /// End of the validity.
     pub end: DateTime<Utc>,
-    /// Key type: `RSA`, `P-256` or `EC, not P-256`. Any other is `type N`, where N is OpenSSL's number.
+    /// Key type: `RSA`, `P-256` or `EC, not P-256`. Any other is `type N`, where N is OpenSSL's
+    /// number.
     pub key_type: String,
     /// Key size in bits.
     pub key_bits: u32,
@@ -227,8 +234,8 @@ fn moment(time: &Asn1TimeRef) -> Result<DateTime<Utc>, ErrorStack> {
 
 /// Returns the reason why a peer would reject the certificate. `None` if the peer would accept it.
 ///
-/// The peer trusts only `authorities`, one of which must have issued the certificate. `side` is the owner of the
-/// certificate: the server or a node. Dates are not checked.
+/// The peer trusts only `authorities`, one of which must have issued the certificate. `side` is the
+/// owner of the certificate: the server or a node. Dates are not checked.
 pub fn chain_fault(
     certificate: &X509Ref,
     authorities: &[X509],
@@ -240,7 +247,8 @@ pub fn chain_fault(
     usage_fault(certificate, side)
 }
 
-/// Returns the reason why the extensions of a certificate do not allow its use on `side`, if there is one.
+/// Returns the reason why the extensions of a certificate do not allow its use on `side`, if there
+/// is one.
 pub fn usage_fault(certificate: &X509Ref, side: Side) -> Result<Option<&'static str>, CertError> {
     let verify = || -> Result<X509VerifyResult, ErrorStack> {
         let mut store = X509StoreBuilder::new()?;

@@ -8,8 +8,8 @@ use std::path::Path;
 
 /// List of revoked certificates.
 ///
-/// The file is text with one certificate per line: fingerprint, blank, note. Empty lines and lines that start
-/// with `#` are ignored. New lines are appended, existing ones stay unchanged.
+/// The file is text with one certificate per line: fingerprint, blank, note. Empty lines and lines
+/// that start with `#` are ignored. New lines are appended, existing ones stay unchanged.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct DenyList {
     denied: BTreeSet<Fingerprint>,
@@ -17,7 +17,8 @@ pub struct DenyList {
     twins: BTreeSet<Fingerprint>,
     /// Numbers of the invalid lines.
     invalid: Vec<usize>,
-    /// Number of the first line with bytes that no editor writes. They may have replaced other lines.
+    /// Number of the first line with bytes that no editor writes. They may have replaced other
+    /// lines.
     damaged: Option<usize>,
     text: Vec<u8>,
 }
@@ -69,8 +70,8 @@ impl DenyList {
         }
     }
 
-    /// Returns the error if some lines of the file at `path` are invalid. Certificates on these lines are not
-    /// rejected.
+    /// Returns the error if some lines of the file at `path` are invalid. Certificates on these
+    /// lines are not rejected.
     #[must_use]
     pub fn fault(&self, path: &Path) -> Option<CertError> {
         if let Some(line) = self.damaged {
@@ -153,8 +154,8 @@ const HEAD: &str = "\
 # A running server applies changes to this file at once and disconnects the clients concerned.
 ";
 
-/// Reads the list of revoked certificates from `dir`, the directory of the server's certificate database. If the file
-/// is missing, the list is empty.
+/// Reads the list of revoked certificates from `dir`, the directory of the server's certificate
+/// database. If the file is missing, the list is empty.
 pub fn read_deny_list(dir: &Path) -> Result<DenyList, CertError> {
     let path = dir.join(DenyList::FILE);
     match fs::read(&path) {

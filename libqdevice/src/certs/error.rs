@@ -7,7 +7,8 @@ use thiserror::Error;
 
 /// Error of a certificate operation.
 ///
-/// The text says what is wrong. [`CertError::remedy`] returns the command that fixes it, if there is one.
+/// The text says what is wrong. [`CertError::remedy`] returns the command that fixes it, if there
+/// is one.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum CertError {
     #[error(
@@ -62,7 +63,8 @@ pub enum CertError {
     NoAuthority { subject: String, issuer: String },
     #[error("the cluster name {name:?} cannot be used in a certificate: {fault}")]
     Name { name: String, fault: NameFault },
-    /// The list of revoked certificates has invalid lines. The certificates on these lines are not rejected.
+    /// The list of revoked certificates has invalid lines. The certificates on these lines are not
+    /// rejected.
     #[error("{}: {fault}. Correct the entry, or comment it out with #", path.display())]
     DenyList { path: PathBuf, fault: DenyFault },
     /// The certificate to import is from another CA than the one in the node's database.
@@ -95,13 +97,16 @@ pub enum CertError {
 }
 
 impl CertError {
-    /// Returns the command that fixes this error. `side` says whether the error occurred on the server or on a node.
+    /// Returns the command that fixes this error. `side` says whether the error occurred on the
+    /// server or on a node.
     ///
-    /// Notes for the reader follow the command in parentheses. The result is `None` if no single command fixes the error.
+    /// Notes for the reader follow the command in parentheses. The result is `None` if no single
+    /// command fixes the error.
     #[must_use]
     pub fn remedy(&self, side: Side) -> Option<String> {
         match (self, side) {
-            // `-i` keeps an existing database, but opens it for writing, which rolls the change back.
+            // `-i` keeps an existing database, but opens it for writing, which rolls the change
+            // back.
             (Self::NoDatabase { .. } | Self::Interrupted { .. }, Side::Server) => {
                 Some("corosync-qnetd-certutil -i".to_owned())
             }

@@ -13,9 +13,11 @@ use std::path::Path;
 /// Certificate, key and trusted CAs of a daemon, read from its database.
 #[derive(Debug)]
 pub struct Identity {
-    /// The daemon's certificate and key, or the reason why there are none. A node can connect without them.
+    /// The daemon's certificate and key, or the reason why there are none. A node can connect
+    /// without them.
     pub own: Result<Credential, CertError>,
-    /// Trusted CAs for the peers' certificates; empty only on a server that has a certificate of its own.
+    /// Trusted CAs for the peers' certificates; empty only on a server that has a certificate of
+    /// its own.
     pub anchors: Anchors,
     /// How the trusted CAs were found.
     pub anchor_source: AnchorSource,
@@ -31,8 +33,8 @@ pub struct Credential {
 }
 
 impl Identity {
-    /// Reads the identity of a daemon from the database in `dir`. `side` says whether the daemon is the server or runs
-    /// on a node.
+    /// Reads the identity of a daemon from the database in `dir`. `side` says whether the daemon is
+    /// the server or runs on a node.
     pub fn load(
         dir: &Path,
         nickname: &str,

@@ -296,8 +296,8 @@ fn encode(bytes: &[u8]) -> String {
 
 /// Decodes the base32 code at the start of a text. Skips white space.
 ///
-/// `None` if the code is not complete, if a letter follows, or if the check byte is wrong. In all versions, the
-/// first byte is the version and the last one the check byte.
+/// `None` if the code is not complete, if a letter follows, or if the check byte is wrong. In all
+/// versions, the first byte is the version and the last one the check byte.
 fn decode(text: &str, length: usize) -> Option<Zeroizing<Vec<u8>>> {
     let mut bytes = Zeroizing::new(vec![0; length * 5 / 8]);
     let mut letters = text.chars();

@@ -33,7 +33,8 @@ impl LockedDir {
                     CertError::file(dir, error)
                 }
             })?;
-            // The directory may have been replaced while we waited. Our lock would then be on the old one.
+            // The directory may have been replaced while we waited. Our lock would then be on the
+            // old one.
             let held = handle.metadata().map_err(|e| CertError::file(dir, e))?;
             let found = fs::metadata(dir).map_err(|e| CertError::file(dir, e))?;
             if (held.dev(), held.ino()) == (found.dev(), found.ino()) {
@@ -51,7 +52,8 @@ impl LockedDir {
         &self.dir
     }
 
-    /// Creates an empty staging directory. Removes an old one that a killed process has left behind.
+    /// Creates an empty staging directory. Removes an old one that a killed process has left
+    /// behind.
     pub fn stage(&self) -> Result<Staging<'_>, CertError> {
         Staging::begin(&self.dir, &self.handle)
     }
@@ -149,7 +151,8 @@ fn lock_handle(handle: File, timeout: Duration) -> io::Result<File> {
         .name("lock".to_owned())
         .spawn(move || {
             let outcome = flock(&handle, FlockOperation::LockExclusive);
-            // After the timeout nobody receives the handle. It is then dropped, which releases the lock.
+            // After the timeout nobody receives the handle. It is then dropped, which releases the
+            // lock.
             let _ = done.send(outcome.map(|()| handle));
         })?;
     match wait.recv_timeout(timeout) {
@@ -160,7 +163,8 @@ fn lock_handle(handle: File, timeout: Duration) -> io::Result<File> {
 
 /// Private directory inside the database's directory. It holds files that are not published yet.
 ///
-/// The directory is removed on drop. If the process is killed, the next call of [`LockedDir::stage`] removes it.
+/// The directory is removed on drop. If the process is killed, the next call of
+/// [`LockedDir::stage`] removes it.
 #[derive(Debug)]
 pub struct Staging<'a> {
     dir: &'a Path,
@@ -221,7 +225,8 @@ impl<'a> Staging<'a> {
         self.write(name, &bytes)
     }
 
-    /// Moves the file `name` from the staging directory to the database's directory, atomically and durably.
+    /// Moves the file `name` from the staging directory to the database's directory, atomically and
+    /// durably.
     pub fn publish(&self, name: &str, file_owner: FileOwner) -> Result<(), CertError> {
         let publish = || -> io::Result<()> {
             let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::CLOEXEC;

@@ -1,8 +1,11 @@
-//! Certificates and the NSS database that stores them. TLS is in `tls`, the enrolment commands in `net-certutil`.
+//! Certificates and the NSS database that stores them. TLS is in `tls`, the enrolment commands in
+//! `net-certutil`.
 //!
 //! - [`CertifiedName`] and [`Profile`] are rules without I/O.
-//! - [`Authority`], [`Request`] and [`Bundle`] build and check X.509 data with OpenSSL. They use no files.
-//! - [`Database`] reads and writes an NSS database through NSS's own softoken library, loaded on demand.
+//! - [`Authority`], [`Request`] and [`Bundle`] build and check X.509 data with OpenSSL. They use no
+//!   files.
+//! - [`Database`] reads and writes an NSS database through NSS's own softoken library, loaded on
+//!   demand.
 //! - [`LockedDir`] changes a database atomically: readers see either the old or the new content.
 //! - [`Identity`] is the certificate, key and trusted CAs of a daemon.
 

@@ -6,7 +6,8 @@ use std::path::{Path, PathBuf};
 /// Suffix of the directory into which a move takes the server's database.
 pub const MOVED_SUFFIX: &str = "moved";
 
-/// Returns the directory into which a move has taken the database in `dir`. It counts even if it is empty.
+/// Returns the directory into which a move has taken the database in `dir`. It counts even if it is
+/// empty.
 ///
 /// `None` without such a directory, or if `dir` has a database again.
 #[must_use]

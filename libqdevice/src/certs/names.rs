@@ -6,12 +6,13 @@ use thiserror::Error;
 pub const AUTHORITY_NICKNAME: &str = "QNet CA";
 /// Nickname of the server's certificate in the server's database (setting `cert_nickname`).
 pub const SERVER_NICKNAME: &str = "QNetd Cert";
-/// Nickname of the cluster's certificate in a node's database (setting `net_nss_client_cert_nickname`).
+/// Nickname of the cluster's certificate in a node's database (setting
+/// `net_nss_client_cert_nickname`).
 pub const CLUSTER_NICKNAME: &str = "Cluster Cert";
 /// Common name of the CA.
 pub const AUTHORITY_NAME: &str = "QNet CA";
-/// Common name of the server. Every node compares it with the name in the server's certificate (setting
-/// `net_nss_qnetd_cn`).
+/// Common name of the server. Every node compares it with the name in the server's certificate
+/// (setting `net_nss_qnetd_cn`).
 pub const SERVER_NAME: &str = "Qnetd Server";
 
 /// Kind of host that holds a certificate database.
@@ -110,7 +111,8 @@ pub enum NameFault {
     /// The name contains an asterisk, which some programs treat as a wildcard for other clusters.
     #[error("it contains an asterisk")]
     Wildcard,
-    /// The name is reserved. A cluster with this name in its certificate could impersonate the server.
+    /// The name is reserved. A cluster with this name in its certificate could impersonate the
+    /// server.
     #[error("it is reserved for the arbiter or its CA")]
     Taken,
 }

@@ -1,7 +1,8 @@
 //! The parts of PKCS#12 that OpenSSL lacks in FIPS mode. [RFC 7292]
 //!
-//! NSS imports only files with a MAC. OpenSSL's FIPS module cannot derive the key of that MAC. The password is empty, so
-//! the MAC is only a checksum. It is computed here from SHA-256, on every system alike.
+//! NSS imports only files with a MAC. OpenSSL's FIPS module cannot derive the key of that MAC. The
+//! password is empty, so the MAC is only a checksum. It is computed here from SHA-256, on every
+//! system alike.
 
 use super::key::Key;
 use openssl::error::ErrorStack;
@@ -66,7 +67,8 @@ fn mac(content: &[u8]) -> Result<Der, ErrorStack> {
     let sha256 = MessageDigest::sha256();
     let mut salt = [0; 16];
     rand_bytes(&mut salt)?;
-    // The key starts as three blocks: the purpose "MAC", the salt, and the empty password with its final zeros.
+    // The key starts as three blocks: the purpose "MAC", the salt, and the empty password with its
+    // final zeros.
     let mut key = [vec![3; 64], salt.repeat(4), vec![0; 64]].concat();
     for _ in 0..ITERATIONS {
         key = hash(sha256, &key)?.to_vec();

@@ -102,7 +102,8 @@ pub(super) fn subject(name: &str) -> Result<X509Name, ErrorStack> {
 
 /// Returns the only common name of a subject.
 ///
-/// A subject with several common names is rejected, because programs differ in which one they compare.
+/// A subject with several common names is rejected, because programs differ in which one they
+/// compare.
 pub(super) fn certified_name(subject: &X509NameRef) -> Result<CertifiedName, CertError> {
     let mut names = subject.entries_by_nid(Nid::COMMONNAME);
     let (Some(name), None) = (names.next(), names.next()) else {

@@ -27,7 +27,8 @@ pub(super) fn contents(bytes: &[u8]) -> Vec<Vec<u8>> {
     vec![decode(&text).unwrap_or_else(|| bytes.to_vec())]
 }
 
-/// Decodes base64. Ignores white space and the marks of quoted mail. `None` if the text is not base64.
+/// Decodes base64. Ignores white space and the marks of quoted mail. `None` if the text is not
+/// base64.
 fn decode(text: &str) -> Option<Vec<u8>> {
     let text = text.replace(
         |c: char| c.is_whitespace() || c == '>' || c == '\u{feff}',
@@ -37,7 +38,8 @@ fn decode(text: &str) -> Option<Vec<u8>> {
     (!decoded.is_empty()).then_some(decoded)
 }
 
-/// Converts UTF-16 text, as some editors of Windows save it. `None` if the text has another encoding.
+/// Converts UTF-16 text, as some editors of Windows save it. `None` if the text has another
+/// encoding.
 pub(super) fn from_utf16(text: &[u8]) -> Option<Vec<u8>> {
     let decode: fn([u8; 2]) -> u16 = match text {
         [0xff, 0xfe, ..] => u16::from_le_bytes,

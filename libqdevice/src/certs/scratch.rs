@@ -16,7 +16,8 @@ impl Scratch {
         Self(dir.unwrap())
     }
 
-    /// Creates a directory with an empty database. `None` if NSS is not installed; the test is then skipped.
+    /// Creates a directory with an empty database. `None` if NSS is not installed; the test is then
+    /// skipped.
     pub(super) fn with_database() -> Option<Self> {
         let scratch = Self::new();
         match Database::create(&scratch) {

@@ -6,9 +6,11 @@ use crate::vote::VoteFacts;
 use crate::wire::{Malformed, Message, SendFault};
 use std::collections::BTreeSet;
 
-/// Stands for the process group of corosync where an action names its server. Used only after a [`Corosync::Group`].
+/// Stands for the process group of corosync where an action names its server. Used only after a
+/// [`Corosync::Group`].
 ///
-/// The action is a [`Confirm`](Action::Confirm) with a [`Relay`](Message::Relay). Send its text to all members.
+/// The action is a [`Confirm`](Action::Confirm) with a [`Relay`](Message::Relay). Send its text to
+/// all members.
 pub const PROCESS_GROUP: usize = usize::MAX;
 
 /// Input of the node.
@@ -27,15 +29,19 @@ pub enum Event {
     HeuristicsRequested,
     /// The state of [`Action::StoreAgreement`] was stored, or that has failed.
     AgreementStored(bool),
-    /// An administrator wants the arbiters in corosync.conf to count, without the consent of the absent nodes.
+    /// An administrator wants the arbiters in corosync.conf to count, without the consent of the
+    /// absent nodes.
     TakeOver,
-    /// The command that has ordered a take-over has ended. A take-over that still waits does not happen.
+    /// The command that has ordered a take-over has ended. A take-over that still waits does not
+    /// happen.
     TakeOverAbandoned,
-    /// An administrator has confirmed that the absent nodes are off, and wants the vote without an arbiter.
+    /// An administrator has confirmed that the absent nodes are off, and wants the vote without an
+    /// arbiter.
     ///
     /// Ignored unless [`View::check_force`](super::View::check_force) succeeds.
     ForceQuorum,
-    /// The command that has sent [`ForceQuorum`](Self::ForceQuorum) has ended. Its order ends too, unless the vote is already cast.
+    /// The command that has sent [`ForceQuorum`](Self::ForceQuorum) has ended. Its order ends too,
+    /// unless the vote is already cast.
     ForceAbandoned,
     /// The daemon was asked to exit.
     Shutdown,
@@ -57,14 +63,16 @@ pub enum Link {
     Received(Result<Message, Malformed>),
     /// A message could not be queued.
     SendFailed(SendFault),
-    /// An echo reply is late, but a server replies at this other address of the name. The next [`Action::Connect`] tries it first.
+    /// An echo reply is late, but a server replies at this other address of the name. The next
+    /// [`Action::Connect`] tries it first.
     ///
     /// Also report it while the connected server [is foreign](super::View::is_foreign).
     OtherAddress(String),
     /// An echo reply is late, but the server replies on a new connection to the same address.
     ///
-    /// If the node disconnects after this event or [`OtherAddress`](Self::OtherAddress), keep the old connection open until the
-    /// server has answered the next INIT. The server would take a node that closes its connection for dead.
+    /// If the node disconnects after this event or [`OtherAddress`](Self::OtherAddress), keep the
+    /// old connection open until the server has answered the next INIT. The server would take a
+    /// node that closes its connection for dead.
     Stalled,
     /// The attempt to connect failed, or the connection was lost.
     Down(LinkFault),
@@ -77,7 +85,8 @@ pub enum Link {
     reason = "events are not stored, and a box would change a released variant"
 )]
 pub enum Corosync {
-    /// State of votequorum. Read it after every notification, and report it before that notification.
+    /// State of votequorum. Read it after every notification, and report it before that
+    /// notification.
     ///
     /// A node that never gets this event assumes that `wait_for_all` is off.
     Votequorum(RunningVotes),
@@ -90,9 +99,11 @@ pub enum Corosync {
         /// All nodes known to votequorum, including the device (node id 0).
         nodes: NodeList,
     },
-    /// Whether votequorum waits for all nodes at present: the cmap key `runtime.votequorum.wait_for_all_status`.
+    /// Whether votequorum waits for all nodes at present: the cmap key
+    /// `runtime.votequorum.wait_for_all_status`.
     ///
-    /// A node that never gets this event assumes that votequorum waits whenever it has `wait_for_all` and no quorum.
+    /// A node that never gets this event assumes that votequorum waits whenever it has
+    /// `wait_for_all` and no quorum.
     WaitsForAll(bool),
     /// The number of expected votes has changed.
     ExpectedVotes {
@@ -107,13 +118,15 @@ pub enum Corosync {
         /// Votes of the configured nodes, read after the change.
         facts: VoteFacts,
     },
-    /// The process group of the daemons has changed. These are the nodes of its members, including this one.
+    /// The process group of the daemons has changed. These are the nodes of its members, including
+    /// this one.
     Group(BTreeSet<NodeId>),
     /// A member of the process group has sent an [`Announcement`](crate::wire::Announcement).
     Announced { node: NodeId, text: Vec<u8> },
     /// The answer to [`Action::ReadDevices`]: the nodes whose device votequorum calls alive.
     DevicesAlive(BTreeSet<NodeId>),
-    /// The nodes whose device casts its vote. A node that is joining needs this before each [`Self::DevicesAlive`].
+    /// The nodes whose device casts its vote. A node that is joining needs this before each
+    /// [`Self::DevicesAlive`].
     DevicesCasting(BTreeSet<NodeId>),
     /// votequorum did not accept an [`Action::Cast`].
     CastFailed(CastFault),
@@ -146,7 +159,8 @@ pub enum Action {
     StartTls,
     /// Queue a message for the server. Reply with [`Link::SendFailed`] if that fails.
     Send(Message),
-    /// Send this message, which relies on a withdrawn vote: a confirmation of NACK, or an announcement.
+    /// Send this message, which relies on a withdrawn vote: a confirmation of NACK, or an
+    /// announcement.
     ///
     /// Skip it if a [`Cast`](Self::Cast) from the same call of the node failed, because
     /// votequorum could still count the vote. The node repeats the message after a later
@@ -161,7 +175,8 @@ pub enum Action {
     /// Skip the message if a [`Cast`](Self::Cast) from the same call of the node failed.
     /// votequorum could then still count the vote.
     SendGoodbye(Message),
-    /// Send this message as [`SendGoodbye`](Self::SendGoodbye) does, but never skip it. It tells the server that the process ends.
+    /// Send this message as [`SendGoodbye`](Self::SendGoodbye) does, but never skip it. It tells
+    /// the server that the process ends.
     SendLast(Message),
     /// Limit the size of messages on this connection, in bytes including the header.
     Limit {
@@ -184,9 +199,11 @@ pub enum Action {
         /// `true` casts the vote, `false` withdraws it.
         vote: bool,
     },
-    /// Set the cmap key `quorum.cancel_wait_for_all`, without waiting for the result. The node repeats this until it is quorate.
+    /// Set the cmap key `quorum.cancel_wait_for_all`, without waiting for the result. The node
+    /// repeats this until it is quorate.
     CancelWaitForAll,
-    /// Ask votequorum for the devices of the configured nodes. Reply at once with [`Corosync::DevicesAlive`].
+    /// Ask votequorum for the devices of the configured nodes. Reply at once with
+    /// [`Corosync::DevicesAlive`].
     ReadDevices,
     /// Run the heuristics commands. Reply with [`Event::Heuristics`].
     RunHeuristics {
@@ -195,13 +212,15 @@ pub enum Action {
         timeout: Millis,
     },
     /// Exit with success, but leave the device registered in votequorum. Store this value for
-    /// [`StartFacts::left_vote`](super::StartFacts::left_vote). Unregister the device if that fails.
+    /// [`StartFacts::left_vote`](super::StartFacts::left_vote). Unregister the device if that
+    /// fails.
     LeaveVote(LeftVote),
     /// Store the id of this server for [`StartFacts::last_server`](super::StartFacts::last_server).
     RememberServer(u64),
     /// Store this state durably, then report [`Event::AgreementStored`].
     StoreAgreement(StoredAgreement),
-    /// Delete the stored servers and the agreement, because the device was removed from corosync.conf.
+    /// Delete the stored servers and the agreement, because the device was removed from
+    /// corosync.conf.
     ForgetServers,
     /// Delete [`JOINING_FILE`](super::JOINING_FILE), because the node has ended its wait.
     EndJoining,

@@ -1,4 +1,5 @@
-//! The record that carries a vote across a restart of the daemon. Only the guard fills and reads its fields.
+//! The record that carries a vote across a restart of the daemon. Only the guard fills and reads
+//! its fields.
 
 use crate::base::{Millis, RingId, ServerIdentity, StoredFault, Time, parse_stored};
 use serde::{Deserialize, Serialize};

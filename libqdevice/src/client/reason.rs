@@ -172,8 +172,8 @@ impl Reason {
     /// may solve the problem. The C program exits in this case. The service manager restarts it
     /// only a few times, which can leave the cluster without an arbiter.
     ///
-    /// The log levels are those of the C program, except for a closed connection, which C logs as a debug message. Here
-    /// it is a warning, because the cluster now has no arbiter.
+    /// The log levels are those of the C program, except for a closed connection, which C logs as a
+    /// debug message. Here it is a warning, because the cluster now has no arbiter.
     fn effects(&self) -> (Next, Level, ServerLoss) {
         const FAIL: Next = Next::Exit { ok: false };
         const END: Next = Next::Exit { ok: true };
@@ -228,7 +228,8 @@ impl Reason {
         }
     }
 
-    /// Returns the reason to log for the vote if this has ended a session, and the daemon continues.
+    /// Returns the reason to log for the vote if this has ended a session, and the daemon
+    /// continues.
     pub(super) const fn vote_reason(&self) -> VoteReason {
         match self {
             Self::EchoTimeout | Self::OtherAddress(_) | Self::Stalled => VoteReason::ServerSilent,
@@ -278,8 +279,8 @@ impl Reason {
     }
 }
 
-/// Returns the next step after an error code of the server. For some codes, an administrator has to correct the
-/// configuration.
+/// Returns the next step after an error code of the server. For some codes, an administrator has to
+/// correct the configuration.
 fn after_refusal(code: u16) -> Next {
     let needs_administrator = matches!(
         ReplyErrorCode::from_number(code),

@@ -1,4 +1,5 @@
-//! [`Client`] and [`ServerSet`] of earlier releases, as wrappers around [`Node`]. Our programs do not use them.
+//! [`Client`] and [`ServerSet`] of earlier releases, as wrappers around [`Node`]. Our programs do
+//! not use them.
 
 use super::arbiters::StoredAgreement;
 use super::config::{ClientConfig, HeuristicsPlan};

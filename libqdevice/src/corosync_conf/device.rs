@@ -32,7 +32,8 @@ impl CorosyncConf {
             .is_some_and(|model| !model.is_empty())
     }
 
-    /// Adds a device with this algorithm to a file that has none, and ends all [conflicts](Self::conflicts).
+    /// Adds a device with this algorithm to a file that has none, and ends all
+    /// [conflicts](Self::conflicts).
     pub fn add_new_device(
         &mut self,
         host: &str,
@@ -62,7 +63,8 @@ impl CorosyncConf {
         let votes = self.votes();
         let of_nodes = votes.node_votes();
         let of_device = votes.device_votes();
-        // The administrator may expect further votes. They stay, unless they would keep all nodes together from quorum.
+        // The administrator may expect further votes. They stay, unless they would keep all nodes
+        // together from quorum.
         let keeps_more = |expected| (of_nodes + 1..of_nodes * 2).contains(&expected);
         match self.number(EXPECTED).map(u64::from) {
             Some(expected) if keeps_more(expected.saturating_sub(of_device)) => {

@@ -20,9 +20,11 @@ pub enum Refusal {
 }
 
 impl CorosyncConf {
-    /// Adds a quorum device, or changes the servers of the existing device. Commas separate the servers in `hosts`.
+    /// Adds a quorum device, or changes the servers of the existing device. Commas separate the
+    /// servers in `hosts`.
     ///
-    /// Keeps the algorithm and other settings of an existing device. Ends all [conflicts](Self::conflicts) and returns them.
+    /// Keeps the algorithm and other settings of an existing device. Ends all
+    /// [conflicts](Self::conflicts) and returns them.
     pub fn add_device(&mut self, hosts: &str, port: u16) -> Result<Vec<Conflict>, Refusal> {
         if let Some(fault) = self.fault() {
             return Err(fault.clone().into());
@@ -77,9 +79,11 @@ impl CorosyncConf {
         })
     }
 
-    /// Sets the servers. `host` gets only the first, because pcs and crmsh connect to it when they add a node.
+    /// Sets the servers. `host` gets only the first, because pcs and crmsh connect to it when they
+    /// add a node.
     ///
-    /// Beside `more_hosts`, `force_ip_version` is a word. Daemons that would ignore `more_hosts` do not start with it.
+    /// Beside `more_hosts`, `force_ip_version` is a word. Daemons that would ignore `more_hosts` do
+    /// not start with it.
     pub(super) fn set_servers(&mut self, hosts: &str) {
         let (host, more) = hosts.split_once(',').unzip();
         self.set(NET, "host", host.unwrap_or(hosts), Existing::Replace);
@@ -161,7 +165,8 @@ impl CorosyncConf {
         self.insert(end, &(start + value), item);
     }
 
-    /// Returns the last section with this path and the position of its last line. Adds it if there is none.
+    /// Returns the last section with this path and the position of its last line. Adds it if there
+    /// is none.
     fn end_of(&mut self, path: &str) -> (usize, usize) {
         let lines = self.lines.iter().enumerate().rev();
         let mut ends = lines.filter_map(|(position, line)| match line.item {
@@ -189,7 +194,8 @@ impl CorosyncConf {
         (section, position + 1)
     }
 
-    /// Returns the indentation of a new line in a section that ends at `end`: that of the first line in it.
+    /// Returns the indentation of a new line in a section that ends at `end`: that of the first
+    /// line in it.
     fn indent(&self, section: usize, end: usize) -> String {
         let start = self.lines[..end]
             .iter()

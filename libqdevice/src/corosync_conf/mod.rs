@@ -1,7 +1,7 @@
 //! `corosync.conf`: reader, editor, and what votequorum demands of a quorum device.
 //!
-//! The reader accepts what corosync accepts and finds the same keys and values. The editor keeps every byte that it does not
-//! change. Text in this file need not be UTF-8.
+//! The reader accepts what corosync accepts and finds the same keys and values. The editor keeps
+//! every byte that it does not change. Text in this file need not be UTF-8.
 
 mod device;
 mod edit;

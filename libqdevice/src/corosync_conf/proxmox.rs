@@ -1,14 +1,16 @@
 //! Rules of the parser with which Proxmox VE reads `corosync.conf`. [`PVE::Corosync`, `parse_conf`]
 //!
-//! It cuts each line at `#`, and reads the rest as words: `NAME {`, `}` and `KEY: VALUE`. If it fails, Proxmox cannot add a
-//! node or remove the device, and its firewall does not know the links of corosync.
+//! It cuts each line at `#`, and reads the rest as words: `NAME {`, `}` and `KEY: VALUE`. If it
+//! fails, Proxmox cannot add a node or remove the device, and its firewall does not know the links
+//! of corosync.
 
 use super::CorosyncConf;
 use super::reader::Item;
 use std::collections::BTreeSet;
 
 impl CorosyncConf {
-    /// Returns the lines that corosync accepts and Proxmox rejects or misreads: their numbers and the reasons.
+    /// Returns the lines that corosync accepts and Proxmox rejects or misreads: their numbers and
+    /// the reasons.
     pub fn lines_unfit_for_proxmox(&self) -> Vec<(usize, &'static str)> {
         let mut found = Vec::new();
         // For each open section, the names of the sections in it.

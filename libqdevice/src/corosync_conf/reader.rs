@@ -110,7 +110,8 @@ impl CorosyncConf {
         parser.conf
     }
 
-    /// Returns the first fault of this file. corosync does not start with it, except for [`Reason::ChangingName`].
+    /// Returns the first fault of this file. corosync does not start with it, except for
+    /// [`Reason::ChangingName`].
     pub fn fault(&self) -> Option<&ConfFault> {
         self.fault.as_ref()
     }
@@ -205,7 +206,8 @@ struct Parser {
 }
 
 impl Parser {
-    /// Returns the meaning of a line, in the order in which corosync looks for it. `after` is the rest of the file.
+    /// Returns the meaning of a line, in the order in which corosync looks for it. `after` is the
+    /// rest of the file.
     fn item(&mut self, line: &[u8], after: &[u8]) -> Result<Item, Reason> {
         let is_last = after.is_empty() && line.len() < BUFFER && !line.ends_with(b"\n");
         // C reads the line as a string, which ends at the first NUL.
@@ -446,7 +448,8 @@ const TOTEM_U32: [&str; 25] = [
 
 const BLANKS: [u8; 3] = [b' ', b'\t', NO_BREAK_SPACE];
 
-/// No-break space of Latin-1: a blank since corosync 3.1.8. It is also the last byte of some letters in UTF-8.
+/// No-break space of Latin-1: a blank since corosync 3.1.8. It is also the last byte of some
+/// letters in UTF-8.
 const NO_BREAK_SPACE: u8 = 0xA0;
 
 /// Maximum length of a line with its line end.

@@ -282,8 +282,8 @@ fn settings_of_pcs_and_proxmox_have_no_conflict() {
     }
 }
 
-/// Tries up to three nodes with up to three votes each, and up to five nodes with up to two. Tries all votes of the device
-/// and all expected votes that matter.
+/// Tries up to three nodes with up to three votes each, and up to five nodes with up to two. Tries
+/// all votes of the device and all expected votes that matter.
 #[test]
 fn no_advice_allows_split_brain() {
     let mut clusters = vec![Vec::new()];
@@ -313,7 +313,8 @@ fn no_advice_allows_split_brain() {
     assert!(unsafe_files > 0);
 }
 
-/// Checks that an unsafe file is an error, and that the file is safe after each advice and after `add_device`.
+/// Checks that an unsafe file is an error, and that the file is safe after each advice and after
+/// `add_device`.
 fn check_advice(conf: &CorosyncConf, nodes: &[u32], algorithm: Algorithm) {
     let text = || String::from_utf8(conf.bytes()).unwrap();
     let is_safe = |conf: &CorosyncConf| !conf.votes().allows_split_brain(algorithm);

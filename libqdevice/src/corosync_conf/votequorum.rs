@@ -180,7 +180,8 @@ impl CorosyncConf {
         self.conflicts().into_iter().find(prevents_start)
     }
 
-    /// Whether nodes with these votes are quorate after all nodes have loaded this file. Ignores `wait_for_all` and ties.
+    /// Whether nodes with these votes are quorate after all nodes have loaded this file. Ignores
+    /// `wait_for_all` and ties.
     pub fn is_quorate(&self, node_votes: u64, has_device_vote: bool) -> bool {
         let votes = self.votes();
         if self.is_set(TWO_NODE) && votes.node_count() <= 2 {
@@ -207,12 +208,14 @@ impl CorosyncConf {
         self.number(key).is_some_and(|number| number != 0)
     }
 
-    /// Returns the votes of the nodes and of a quorum device. The nodes are numbered by their position.
+    /// Returns the votes of the nodes and of a quorum device. The nodes are numbered by their
+    /// position.
     pub fn votes(&self) -> ConfiguredVotes {
         Nodes::of(self).with(self.number(DEVICE_VOTES), self.number(EXPECTED))
     }
 
-    /// Returns the algorithm. An unknown one counts as `test`, which gives the vote to every partition.
+    /// Returns the algorithm. An unknown one counts as `test`, which gives the vote to every
+    /// partition.
     pub fn algorithm(&self) -> Algorithm {
         let Some(word) = self.text("quorum.device.net.algorithm") else {
             return Algorithm::FfSplit;
@@ -223,7 +226,8 @@ impl CorosyncConf {
             .unwrap_or(Algorithm::Test)
     }
 
-    /// Finds the worst problem of the votes. Its remedy ends all of them, so that no step leaves the cluster unsafe.
+    /// Finds the worst problem of the votes. Its remedy ends all of them, so that no step leaves
+    /// the cluster unsafe.
     fn conflict_of_votes(&self, algorithm: Algorithm, nodes: &Nodes) -> Option<Conflict> {
         let device = self.number(DEVICE_VOTES);
         let expected = self.number(EXPECTED).filter(|expected| *expected != 0);
@@ -331,7 +335,8 @@ impl Nodes {
         self.sum().saturating_sub(1)
     }
 
-    /// Returns the value that `quorum.device.votes` should have, which is `present` if that suits. [corosync-qdevice(8)]
+    /// Returns the value that `quorum.device.votes` should have, which is `present` if that suits.
+    /// [corosync-qdevice(8)]
     fn votes_of_device(&self, algorithm: Algorithm, present: Option<u32>) -> Option<u32> {
         let sum = self.sum();
         let suits = match (algorithm, present) {

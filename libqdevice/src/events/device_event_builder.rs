@@ -153,7 +153,8 @@ impl DeviceEventBuilder {
         out.extend(event.map(|event| self.of_node(event)));
     }
 
-    /// Returns the problems of this node for its mail. `report` must be the one from the last call of [`health`](Self::health), or newer.
+    /// Returns the problems of this node for its mail. `report` must be the one from the last call
+    /// of [`health`](Self::health), or newer.
     pub fn troubles(&self, now: Time, report: DeviceReport) -> Troubles<'_> {
         let tracker = self.health.troubled();
         Troubles {
@@ -229,7 +230,8 @@ impl DeviceEventBuilder {
         }
     }
 
-    /// Handles a lost connection or a failed attempt to connect. Only the first one of an outage is reported.
+    /// Handles a lost connection or a failed attempt to connect. Only the first one of an outage is
+    /// reported.
     fn ended(&mut self, loss: ServerLoss, text: String, out: &mut Vec<Event>) {
         let kind = if take(&mut self.is_connected) {
             EventKind::ServerDisconnected

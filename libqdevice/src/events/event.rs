@@ -119,9 +119,11 @@ pub enum EventKind {
     ServerUnavailable,
     /// The quorum state of this node's partition changed, as reported by votequorum.
     QuorumChanged,
-    /// An administrator has forced the vote of this node, the node has begun to cast it, or that has ended.
+    /// An administrator has forced the vote of this node, the node has begun to cast it, or that
+    /// has ended.
     ForceChanged,
-    /// A certificate has expired or expires soon. Reported when the certificate is loaded, and then daily.
+    /// A certificate has expired or expires soon. Reported when the certificate is loaded, and then
+    /// daily.
     CertificateExpiring {
         subject: String,
         /// Expiry time in seconds since 1970, UTC.
@@ -131,7 +133,8 @@ pub enum EventKind {
     CertificatesReloaded { directory: String },
     /// Reloading the certificates failed. The old ones stay in use.
     CertificatesKept { directory: String },
-    /// A problem has begun, has become unstable or has ended. The old and the new level of health can be the same.
+    /// A problem has begun, has become unstable or has ended. The old and the new level of health
+    /// can be the same.
     HealthChanged,
     /// The first level of health is `ok`. Nobody needs a message about that.
     HealthReported,
@@ -159,7 +162,8 @@ impl From<EventKind> for Event {
 }
 
 impl EventKind {
-    /// Returns the name used in JSON and by hooks. The D-Bus signal has the same name in `CamelCase`.
+    /// Returns the name used in JSON and by hooks. The D-Bus signal has the same name in
+    /// `CamelCase`.
     #[expect(clippy::missing_panics_doc, reason = "cannot panic")]
     pub fn name(&self) -> String {
         let json = serde_json::to_value(self).expect("events consist of texts, numbers and lists");
@@ -169,8 +173,8 @@ impl EventKind {
             .to_owned()
     }
 
-    /// Whether hooks run for this event. They do not run for reports of the membership, the configuration, the quorum and
-    /// the health.
+    /// Whether hooks run for this event. They do not run for reports of the membership, the
+    /// configuration, the quorum and the health.
     pub const fn runs_hooks(&self) -> bool {
         !matches!(
             self,

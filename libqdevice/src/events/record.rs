@@ -49,7 +49,8 @@ impl Record {
         serde_json::to_string(self).expect("records consist of texts, numbers and lists")
     }
 
-    /// Returns the same as [`json`](Self::json), but shortens `text` if the line would be too long for a mail.
+    /// Returns the same as [`json`](Self::json), but shortens `text` if the line would be too long
+    /// for a mail.
     pub fn json_for_mail(&self) -> String {
         const ELLIPSIS: &str = "...";
         let json = self.json();

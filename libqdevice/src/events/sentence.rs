@@ -119,7 +119,8 @@ const UNPLANNED_RESTART: &str = "This daemon has started again, but had not reco
     been fenced, the daemon or corosync may have exited unexpectedly, or the disk may be full or read-only. Look for the cause in the \
     logs, and check your services";
 
-/// Returns what a level says about the cluster. A host without quorum or without nodes cannot know whether it serves elsewhere.
+/// Returns what a level says about the cluster. A host without quorum or without nodes cannot know
+/// whether it serves elsewhere.
 fn level_text(word: &str) -> String {
     if word == HealthLevel::Inquorate.word() || word == HealthLevel::Gone.word() {
         String::new()

@@ -244,7 +244,8 @@ fn vote_changed(client: &ClientInfo, ring: RingId, change: &VoteChange) -> Event
 pub struct RejectionLimit {
     /// Time of the last published rejection for each reason.
     published: BTreeMap<&'static str, Time>,
-    /// Times of the first and the last refusal of a duplicate node id, while such refusals go on in a cluster.
+    /// Times of the first and the last refusal of a duplicate node id, while such refusals go on in
+    /// a cluster.
     duplicates: BTreeMap<ClusterName, (Time, Time)>,
 }
 
@@ -262,9 +263,11 @@ impl RejectionLimit {
         is_due
     }
 
-    /// Whether a notice may only show that a dead node has returned before its old connection has timed out.
+    /// Whether a notice may only show that a dead node has returned before its old connection has
+    /// timed out.
     ///
-    /// The server cannot tell that from a second client with the same node id, except that its refusals end.
+    /// The server cannot tell that from a second client with the same node id, except that its
+    /// refusals end.
     pub fn may_be_reboot(&mut self, now: Time, notice: &Notice) -> bool {
         let Notice::Refused(client, Refusal::DuplicateNodeId) = notice else {
             return false;
@@ -280,7 +283,8 @@ impl RejectionLimit {
     }
 }
 
-/// Time within which the server drops the connection of a dead node with default timeouts, also that of a C node.
+/// Time within which the server drops the connection of a dead node with default timeouts, also
+/// that of a C node.
 const OLD_CONNECTION_MS: u64 = 30_000;
 
 /// Minimum time between two reported rejections for the same reason.

@@ -1,11 +1,11 @@
 //! Forecast: what each single failure of a cluster would lead to, and after how long.
 //!
-//! The judges of the server decide on a [`Simulation`](crate::vote::Simulation). The times follow from the timeouts of
-//! corosync and from [`vote_times`](crate::base::vote_times).
+//! The judges of the server decide on a [`Simulation`](crate::vote::Simulation). The times follow
+//! from the timeouts of corosync and from [`vote_times`](crate::base::vote_times).
 //!
-//! A node knows only its own side. The forecast assumes that the other members have the same settings and a fast link to the
-//! servers. It takes from votequorum whether they reach the servers. It does not assume that their heuristics have the same results or
-//! run times.
+//! A node knows only its own side. The forecast assumes that the other members have the same
+//! settings and a fast link to the servers. It takes from votequorum whether they reach the
+//! servers. It does not assume that their heuristics have the same results or run times.
 
 mod state;
 #[cfg(test)]
@@ -32,7 +32,8 @@ pub struct Site {
 
 /// Predicts the effect of every single failure.
 ///
-/// `status` and `heuristics` are the reports of the daemon, `quorum` is the state of votequorum on the same node.
+/// `status` and `heuristics` are the reports of the daemon, `quorum` is the state of votequorum on
+/// the same node.
 pub fn forecast(
     status: &DeviceReport,
     quorum: &QuorumView,
@@ -74,7 +75,8 @@ pub fn forecast_with_split(
         reachable.len()
     };
     let now = State::now(status, quorum, reached, |_| status.heuristics.latest);
-    // The other nodes do not report their results to this one, and every split runs the heuristics again.
+    // The other nodes do not report their results to this one, and every split runs the heuristics
+    // again.
     let depends_on_heuristics = |failure: &SingleFailure| {
         let SingleFailure::Split { parts } = failure else {
             return false;
@@ -163,7 +165,8 @@ fn predict(cluster: &Cluster, times: &Times, now: &State, failure: SingleFailure
     }
 }
 
-/// Returns the time until the quorate nodes go on, and the time until the nodes in `stop` lose their quorum.
+/// Returns the time until the quorate nodes go on, and the time until the nodes in `stop` lose
+/// their quorum.
 fn durations(
     cluster: &Cluster,
     times: &Times,
@@ -172,10 +175,12 @@ fn durations(
     failure: &SingleFailure,
     stop: &[NodeId],
 ) -> (Span, u64) {
-    // A node cannot tell a lost server from an outage of the network, so it waits until its lease ends.
+    // A node cannot tell a lost server from an outage of the network, so it waits until its lease
+    // ends.
     let given_up = times.lease.max(times.ring);
     let reported = times.reports(next.nodes());
-    // A node keeps its old quorum while it waits for a vote that would be enough. Any other loses it with the new ring.
+    // A node keeps its old quorum while it waits for a vote that would be enough. Any other loses
+    // it with the new ring.
     let is_waiting = |node: &NodeId| now.has_device(*node) && cluster.could_use_vote(next, *node);
     let end_of_quorum = |end_of_wait| {
         if stop.iter().any(is_waiting) {

@@ -19,11 +19,13 @@ pub(super) struct Cluster {
     servers: usize,
     /// The nodes on which servers run, once for each server.
     hosting: Vec<NodeId>,
-    /// Whether a quorate partition keeps the vote without a server, until its members change. That needs all nodes, or all but one.
+    /// Whether a quorate partition keeps the vote without a server, until its members change. That
+    /// needs all nodes, or all but one.
     keeps_vote: bool,
     /// Number of configured nodes.
     nodes: usize,
-    /// With leases, a node tells the server that the vote cannot make it quorate. The server then prefers another partition.
+    /// With leases, a node tells the server that the vote cannot make it quorate. The server then
+    /// prefers another partition.
     has_leases: bool,
 }
 
@@ -56,7 +58,8 @@ impl State {
         let voters = members.iter().filter(|node| quorum.has_vote(**node));
         let (elsewhere, mut devices): (BTreeSet<NodeId>, BTreeSet<NodeId>) =
             voters.partition(|node| apart.contains(node));
-        // A node that has just lost its servers still has the vote, but would get none in a new ring.
+        // A node that has just lost its servers still has the vote, but would get none in a new
+        // ring.
         devices.retain(|node| status.apart.iter().all(|one| one.node != *node));
         if !status.reaches_arbiters() {
             devices.remove(&status.node);

@@ -76,7 +76,8 @@ impl Sample {
         [0, 1].map(|at| self.forecast().predictions[at].resume_range_ms)
     }
 
-    /// Returns a line for each prediction: `FAILURE: go on NODES MS, stop NODES MS`, and `!` if the next failure stops all.
+    /// Returns a line for each prediction: `FAILURE: go on NODES MS, stop NODES MS`, and `!` if the
+    /// next failure stops all.
     fn lines(&self) -> Vec<String> {
         let ids = |nodes: &[NodeId]| nodes.iter().map(|node| node.0).collect::<Vec<_>>();
         let millis =

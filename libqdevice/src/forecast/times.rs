@@ -55,7 +55,8 @@ pub(super) struct Times {
     node: NodeId,
     /// Until the servers give up this node, if it is silent.
     silent: u64,
-    /// The same for a node with a fast link. Less than `silent` if this node has the longer heartbeat of a slow link.
+    /// The same for a node with a fast link. Less than `silent` if this node has the longer
+    /// heartbeat of a slow link.
     silent_fast: u64,
     /// Earliest and latest time at which they give up a silent node that runs the C program.
     silent_c: [u64; 2],
@@ -63,8 +64,8 @@ pub(super) struct Times {
     other_programs: BTreeSet<NodeId>,
     /// Nodes whose program is unknown, because the C server does not report it.
     unknown_programs: BTreeSet<NodeId>,
-    /// Interval at which the C server judges again with lms, while the nodes disagree on the membership. 0 for other servers.
-    /// [C: qnetd-client-algo-timer.c]
+    /// Interval at which the C server judges again with lms, while the nodes disagree on the
+    /// membership. 0 for other servers. [C: qnetd-client-algo-timer.c]
     retry: u64,
 }
 
@@ -96,7 +97,8 @@ impl Times {
             .filter(|node| **node != status.node);
         Self {
             ring: token + quorum.consensus_ms.unwrap_or(token * 6 / 5),
-            // The lease counts from the last answered request, and the next request waits for that answer.
+            // The lease counts from the last answered request, and the next request waits for that
+            // answer.
             lease: early(vote_times::lease, heartbeat).saturating_sub(round_trip * 3 / 2),
             heuristics: match status.heuristics.mode {
                 HeuristicsMode::Off => 0,
@@ -124,9 +126,11 @@ impl Times {
         }
     }
 
-    /// Returns the time until all these nodes have reported a new membership, and could have a reply.
+    /// Returns the time until all these nodes have reported a new membership, and could have a
+    /// reply.
     ///
-    /// The heuristics of another node are expected to take as long as those of this node, but only their limit is known.
+    /// The heuristics of another node are expected to take as long as those of this node, but only
+    /// their limit is known.
     pub(super) fn reports(&self, nodes: impl Iterator<Item = NodeId>) -> Span {
         let expected = self.ring + self.heuristics + self.round_trip;
         let of_node = |node| {
@@ -142,8 +146,8 @@ impl Times {
         nodes.map(of_node).fold(Span::exact(0), Span::later)
     }
 
-    /// Returns the time until a partition gets the vote that has reported its membership at `reported`. The nodes disagree on
-    /// the membership until `agreed`.
+    /// Returns the time until a partition gets the vote that has reported its membership at
+    /// `reported`. The nodes disagree on the membership until `agreed`.
     pub(super) fn decision(&self, reported: Span, agreed: Span) -> Span {
         reported.combine(agreed, |reported, agreed| {
             if self.retry == 0 || agreed < reported {

@@ -73,7 +73,8 @@ pub struct Alarm {
     armed: Option<Time>,
 }
 
-/// A timer that would fire this much too early is set again, which is cheaper than waking an idle process.
+/// A timer that would fire this much too early is set again, which is cheaper than waking an idle
+/// process.
 const MAX_EARLY_MS: u64 = 250;
 
 impl Alarm {
@@ -97,8 +98,8 @@ impl Alarm {
             return future::pending().await;
         };
         while now() < deadline {
-            // On a busy server, almost every message postpones the deadline a little. The timer then fires once too
-            // early instead of being set again for each message.
+            // On a busy server, almost every message postpones the deadline a little. The timer
+            // then fires once too early instead of being set again for each message.
             let is_close = |armed| armed <= deadline && deadline.since(armed) < MAX_EARLY_MS;
             if !self.armed.is_some_and(is_close) {
                 self.arm(deadline)?;

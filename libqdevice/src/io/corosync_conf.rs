@@ -37,8 +37,9 @@ pub type Verdict = TestResult;
 
 /// Runs `corosync -t` with these contents of `corosync.conf`.
 ///
-/// It checks the syntax and section `totem`, reads the key and looks for this node in the node list. It does not check
-/// section `quorum`. It also works beside a running corosync, and logs nothing.
+/// It checks the syntax and section `totem`, reads the key and looks for this node in the node
+/// list. It does not check section `quorum`. It also works beside a running corosync, and logs
+/// nothing.
 pub fn test(conf: &[u8]) -> TestResult {
     // Some shells of administrators do not search /usr/sbin.
     let started = start("corosync").or_else(|_| start("/usr/sbin/corosync"));
@@ -71,7 +72,8 @@ pub enum ChangeTest {
     Accepted,
     /// corosync does not start with the new file, because of the change.
     Rejected(String),
-    /// corosync rejects both files for the same reason. For example, the node may have no address yet.
+    /// corosync rejects both files for the same reason. For example, the node may have no address
+    /// yet.
     BothRejected(String),
     /// See [`TestResult::Unknown`].
     Unknown(String),

@@ -66,7 +66,8 @@ pub struct Readiness {
 }
 
 impl Readiness {
-    /// Detaches a daemon from its session and terminal. Stderr stays open until the daemon is ready.
+    /// Detaches a daemon from its session and terminal. Stderr stays open until the daemon is
+    /// ready.
     ///
     /// `None` in a process that was not started by [`start_daemon`].
     pub fn of_daemon() -> io::Result<Option<Self>> {

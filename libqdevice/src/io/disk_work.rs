@@ -1,7 +1,7 @@
 //! Delays the stop of a daemon until its threads no longer wait for a disk.
 //!
-//! A process cannot exit while one of its threads waits for a disk, and systemd does not start the next process before then.
-//! The daemon must therefore keep voting until the disk responds.
+//! A process cannot exit while one of its threads waits for a disk, and systemd does not start the
+//! next process before then. The daemon must therefore keep voting until the disk responds.
 
 use super::log::tell;
 use std::sync::{LazyLock, Once, OnceLock};
@@ -24,7 +24,8 @@ impl DiskWork {
     }
 }
 
-/// Waits until no thread uses a disk, at most until [`STOP_TIMEOUT`] after the stop has begun. Cancel safe.
+/// Waits until no thread uses a disk, at most until [`STOP_TIMEOUT`] after the stop has begun.
+/// Cancel safe.
 pub async fn finish() {
     static WARNING: Once = Once::new();
     let since = begin_stop();
@@ -55,5 +56,6 @@ pub(super) fn is_stopping() -> bool {
 
 const WARN_AFTER: Duration = Duration::from_secs(2);
 
-/// Longest delay of a stop by a stalled disk. Our units and init scripts kill the daemon after 90 s.
+/// Longest delay of a stop by a stalled disk. Our units and init scripts kill the daemon after
+/// 90 s.
 pub const STOP_TIMEOUT: Duration = Duration::from_secs(60);

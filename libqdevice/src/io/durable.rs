@@ -1,6 +1,7 @@
 //! Changes of names in the file system that survive a power failure.
 //!
-//! To replace a file or directory, write the new one beside it, sync its content, and call [`rename`].
+//! To replace a file or directory, write the new one beside it, sync its content, and call
+//! [`rename`].
 
 use rustix::fs::{CWD, Mode, OFlags, RenameFlags, fsync, open, renameat_with};
 use rustix::io::Errno;
@@ -32,7 +33,8 @@ pub fn rename_to_new(from: &Path, to: &Path) -> io::Result<()> {
     }
 }
 
-/// Exchanges two entries of one directory, atomically if the file system supports this. Otherwise it needs the free name `spare`.
+/// Exchanges two entries of one directory, atomically if the file system supports this. Otherwise
+/// it needs the free name `spare`.
 pub fn exchange(one: &Path, other: &Path, spare: &Path) -> io::Result<()> {
     if renameat_with(CWD, one, CWD, other, RenameFlags::EXCHANGE).is_ok() {
         return sync_name(other);
@@ -53,7 +55,8 @@ pub fn sync_name(path: &Path) -> io::Result<()> {
 pub fn sync_dir(dir: &Path) -> io::Result<()> {
     let flags = OFlags::RDONLY | OFlags::DIRECTORY | OFlags::CLOEXEC;
     match open(dir, flags, Mode::empty()).and_then(fsync) {
-        // Some network file systems cannot sync a directory, and a user may only be allowed to write to one.
+        // Some network file systems cannot sync a directory, and a user may only be allowed to
+        // write to one.
         Ok(()) | Err(Errno::INVAL | Errno::ACCESS) => Ok(()),
         Err(error) => Err(error.into()),
     }

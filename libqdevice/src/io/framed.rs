@@ -158,7 +158,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Framed<S> {
         .await
     }
 
-    /// Like [`next`](Self::next), but calls `room` before it stores more than [`SHORT`] bytes of a message.
+    /// Like [`next`](Self::next), but calls `room` before it stores more than [`SHORT`] bytes of a
+    /// message.
     ///
     /// If `room` returns false, reading stops and the result is `None`.
     pub async fn next_with_room(
@@ -169,7 +170,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Framed<S> {
         poll_fn(|cx| self.poll_next(reading, &mut room, cx)).await
     }
 
-    /// Returns the next short message if it has already arrived. Unlike [`next`](Self::next), this also works after a write has failed.
+    /// Returns the next short message if it has already arrived. Unlike [`next`](Self::next), this
+    /// also works after a write has failed.
     pub fn take_arrived(&mut self) -> Option<Result<Message, Malformed>> {
         let mut cx = Context::from_waker(Waker::noop());
         match self.poll_receive(Reading::On, &mut |_| false, &mut cx) {

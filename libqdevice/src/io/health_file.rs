@@ -1,4 +1,5 @@
-//! A JSON file on which no vote depends. Threads read and write it, so a full, read-only or stalled disk only costs its contents.
+//! A JSON file on which no vote depends. Threads read and write it, so a full, read-only or stalled
+//! disk only costs its contents.
 //!
 //! A daemon must wait for [`disk_work::finish`] before it stops voting.
 
@@ -36,7 +37,8 @@ struct State<T> {
 }
 
 impl<T: Serialize + Send + 'static> HealthFile<T> {
-    /// Reads the file whose name is that of `state_file` with the extension `health`. An empty name disables it.
+    /// Reads the file whose name is that of `state_file` with the extension `health`. An empty name
+    /// disables it.
     pub fn open(state_file: &str, parse: fn(&[u8]) -> Result<T, StoredFault>) -> (Self, Option<T>) {
         if state_file.is_empty() {
             return (Self(None), None);
@@ -122,8 +124,8 @@ impl<T: Serialize> Shared<T> {
         }
     }
 
-    /// Syncs the file, because a node that has lost its quorum is about to be fenced. A stopping daemon skips that, so
-    /// that it waits for at most one slow sync.
+    /// Syncs the file, because a node that has lost its quorum is about to be fenced. A stopping
+    /// daemon skips that, so that it waits for at most one slow sync.
     fn write(&self, contents: &T) -> io::Result<()> {
         stored_file::replace(&self.path, PRIVATE, |file| {
             serde_json::to_writer(&mut *file, contents)?;

@@ -11,7 +11,8 @@ use std::path::Path;
 pub enum AskError {
     #[error("Can't send command: {0}")]
     Send(#[source] io::Error),
-    /// The daemon closed the connection without a reply. It does so when too many clients are connected.
+    /// The daemon closed the connection without a reply. It does so when too many clients are
+    /// connected.
     #[error("Connection closed by the IPC server without an answer")]
     NoAnswer,
     #[error("Unknown status line returned by IPC server")]
@@ -34,8 +35,8 @@ pub fn connect(path: &Path) -> io::Result<UnixStream> {
     UnixStream::connect(path)
 }
 
-/// Sends a command and copies the reply to `out`. An error reply is written to `err` instead, with the prefix
-/// `Error: `.
+/// Sends a command and copies the reply to `out`. An error reply is written to `err` instead, with
+/// the prefix `Error: `.
 pub fn ask(
     mut daemon: UnixStream,
     line: &[u8],

@@ -1,7 +1,8 @@
 //! Options of a daemon in `/etc/default` and `/etc/sysconfig`, read as systemd reads them.
 //!
-//! The units read both files, and the assignment in `/etc/sysconfig` replaces the other. crmsh creates that file on every
-//! distribution. [systemd.exec(5), `EnvironmentFile=`; systemd.service(5), "Command lines"]
+//! The units read both files, and the assignment in `/etc/sysconfig` replaces the other. crmsh
+//! creates that file on every distribution. [systemd.exec(5), `EnvironmentFile=`;
+//! systemd.service(5), "Command lines"]
 
 use std::ffi::OsString;
 use std::fs;
@@ -17,7 +18,8 @@ pub struct OptionFiles {
 }
 
 impl OptionFiles {
-    /// Reads the files of a daemon such as `corosync-qnetd` below `etc`. An unreadable file has no options.
+    /// Reads the files of a daemon such as `corosync-qnetd` below `etc`. An unreadable file has no
+    /// options.
     pub fn read(etc: &Path, daemon: &str) -> Self {
         let variable = variable_of(daemon);
         let [default, sysconfig] = ["default", "sysconfig"].map(|dir| {
@@ -74,7 +76,8 @@ pub fn assignments(file: &[u8], variable: &str) -> Vec<(usize, Vec<u8>)> {
     found
 }
 
-/// Reads a value: any number of quoted parts, then the rest of the line, in which quotes are literal.
+/// Reads a value: any number of quoted parts, then the rest of the line, in which quotes are
+/// literal.
 fn value(bytes: &mut Peekable<impl Iterator<Item = u8>>) -> Vec<u8> {
     let mut value = Vec::new();
     while let Some(quote) = bytes.next_if(|byte| b" \t'\"".contains(byte)) {

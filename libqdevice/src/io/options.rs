@@ -31,7 +31,8 @@ impl Given {
         }
     }
 
-    /// Adds the operands after this option to its value, for a value with blanks that was typed without quotes.
+    /// Adds the operands after this option to its value, for a value with blanks that was typed
+    /// without quotes.
     pub fn join_operands(&mut self) {
         for operand in self.operands.drain(..) {
             self.value.push(" ");
@@ -144,7 +145,8 @@ pub fn parse_with_operands(
     (given, operands)
 }
 
-/// Describes the first operand and the likely mistake, for programs that take none. `None` without operands.
+/// Describes the first operand and the likely mistake, for programs that take none. `None` without
+/// operands.
 ///
 /// Ignores empty operands, because scripts pass empty variables.
 pub fn unexpected<'a>(
@@ -214,7 +216,8 @@ fn next_value(
     args.next_if(|next| word_of(program, &with_plain_dashes(program, next.clone())).is_none())
 }
 
-/// Replaces typographic dashes at the start of an option. Word processors and mail programs insert them.
+/// Replaces typographic dashes at the start of an option. Word processors and mail programs insert
+/// them.
 fn with_plain_dashes(program: &Command, arg: OsString) -> OsString {
     let is_typographic = |c: char| matches!(c, '\u{2010}'..='\u{2015}' | '\u{2212}');
     let Some(text) = arg.to_str().filter(|text| text.starts_with(is_typographic)) else {

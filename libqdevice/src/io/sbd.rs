@@ -1,4 +1,5 @@
-//! Finds the processes of a running sbd, whose titles show what it watches. [sbd: `set_proc_title` in src/sbd-*.c]
+//! Finds the processes of a running sbd, whose titles show what it watches. [sbd: `set_proc_title`
+//! in src/sbd-*.c]
 
 use std::fs;
 use std::path::Path;
@@ -22,7 +23,8 @@ impl Watcher {
     }
 }
 
-/// Whether sbd is running and watches no disk. Pacemaker then fences a node by assuming that the node has reset itself.
+/// Whether sbd is running and watches no disk. Pacemaker then fences a node by assuming that the
+/// node has reset itself.
 pub fn runs_without_disk() -> bool {
     watchers(Path::new(PID_FILE)).is_some_and(|watchers| !watchers.iter().any(Watcher::is_of_disk))
 }
@@ -36,7 +38,8 @@ pub fn watchers(pid_file: &Path) -> Option<Vec<Watcher>> {
     let processes = fs::read_dir("/proc").ok()?.flatten();
     let watchers = processes.filter_map(|entry| {
         let stat = Stat::read(&entry.path())?;
-        // Reading the command line of an unrelated process could block, for example while that process waits for a disk.
+        // Reading the command line of an unrelated process could block, for example while that
+        // process waits for a disk.
         if stat.parent != pid.trim() {
             return None;
         }
@@ -49,7 +52,8 @@ pub fn watchers(pid_file: &Path) -> Option<Vec<Watcher>> {
     Some(watchers.collect())
 }
 
-/// Returns the command line in a directory of `/proc`, without its prefix `sbd: `. Returns `None` for a process of another program.
+/// Returns the command line in a directory of `/proc`, without its prefix `sbd: `. Returns `None`
+/// for a process of another program.
 fn sbd_title(process: &Path) -> Option<String> {
     let line = fs::read_to_string(process.join("cmdline")).ok()?;
     let title = line.strip_prefix("sbd: ")?.trim_end_matches(['\0', ' ']);

@@ -90,15 +90,17 @@ pub fn tune(socket: &impl AsFd) -> io::Result<Backoff> {
 
 /// Limits the time between retransmissions, if the kernel can.
 fn cap_backoff(socket: &impl AsFd) -> io::Result<Backoff> {
-    // The kernel gives up after 15 retransmissions. With the cap, that would take only 14 s, less than a long lease.
+    // The kernel gives up after 15 retransmissions. With the cap, that would take only 14 s, less
+    // than a long lease.
     sockopt::set_tcp_user_timeout(socket, GIVE_UP_MILLIS)?;
     set_cap(socket, Backoff::CAP)
 }
 
 /// Fits the limit of the backoff to the heartbeat that a message announces, if it does.
 ///
-/// While a route is missing, the kernel cannot send at all. It then gives up after `tcp_retries2` attempts, whatever the user
-/// timeout is. So these attempts must not follow one another too quickly.
+/// While a route is missing, the kernel cannot send at all. It then gives up after `tcp_retries2`
+/// attempts, whatever the user timeout is. So these attempts must not follow one another too
+/// quickly.
 pub fn fit_backoff(socket: &impl AsFd, message: &Message) {
     let Some(heartbeat) = message.announced_heartbeat() else {
         return;
@@ -111,7 +113,8 @@ pub fn fit_backoff(socket: &impl AsFd, message: &Message) {
     }
 }
 
-/// Returns the shortest limit with which this number of attempts takes as long as a server waits for a silent node.
+/// Returns the shortest limit with which this number of attempts takes as long as a server waits
+/// for a silent node.
 fn cap_for(heartbeat: Millis, attempts: u32) -> Duration {
     let wait = Duration::from_millis(vote_times::silent(heartbeat).0.into());
     let mut cap = Backoff::CAP;
@@ -162,16 +165,18 @@ mod option {
     sockopt_impl!(TcpRtoMaxMs, Both, libc::IPPROTO_TCP, TCP_RTO_MAX_MS, usize);
 }
 
-/// Environment variable for tests. If it is set, sockets behave as on a kernel that cannot limit the backoff.
+/// Environment variable for tests. If it is set, sockets behave as on a kernel that cannot limit
+/// the backoff.
 const OLD_KERNEL: &str = "QDEVICE_TEST_OLD_KERNEL";
 
-/// Time after which TCP gives up unacknowledged data. Both sides detect a dead peer earlier, even with the longest heartbeat.
+/// Time after which TCP gives up unacknowledged data. Both sides detect a dead peer earlier, even
+/// with the longest heartbeat.
 const GIVE_UP_MILLIS: u32 = 300_000;
 
 /// Returns the group id for the setting `local_socket_gid`. `None` keeps the default group.
 ///
-/// `name` and `value` are the text of the option `-S name=value`. They appear in the error message. [C: utils.c,
-/// `utils_get_group_gid`]
+/// `name` and `value` are the text of the option `-S name=value`. They appear in the error message.
+/// [C: utils.c, `utils_get_group_gid`]
 pub fn socket_group(
     group: Option<&Group>,
     name: &str,

@@ -44,7 +44,8 @@ struct Schedule {
 }
 
 impl Watchdog {
-    /// Creates a watchdog for the service manager that started the daemon. Without a service manager, it sends nothing.
+    /// Creates a watchdog for the service manager that started the daemon. Without a service
+    /// manager, it sends nothing.
     pub fn start() -> Self {
         let managed = std::env::var_os("NOTIFY_SOCKET").is_some();
         let timeout = watchdog_enabled();
@@ -66,7 +67,8 @@ impl Watchdog {
         }
     }
 
-    /// Lets the service manager restart the daemon soon after it has hung for `stall`, but no later than the unit says.
+    /// Lets the service manager restart the daemon soon after it has hung for `stall`, but no later
+    /// than the unit says.
     pub fn tolerate(&mut self, stall: Millis) {
         let Some(timeout) = self.timeout_for(stall) else {
             return;
@@ -79,7 +81,8 @@ impl Watchdog {
         }
     }
 
-    /// Returns the watchdog timeout that a stall does not reach, even if it begins just before a notification is due.
+    /// Returns the watchdog timeout that a stall does not reach, even if it begins just before a
+    /// notification is due.
     fn timeout_for(&self, stall: Millis) -> Option<Duration> {
         let millis = u64::from(stall.0) + u64::from(self.schedule?.period.0);
         Some(Duration::from_millis(millis).min(self.unit_timeout?))
@@ -90,7 +93,8 @@ impl Watchdog {
         self.schedule.map(|schedule| schedule.next)
     }
 
-    /// Waits until the next notification is due. Cancel safe. Must be called within a Tokio runtime.
+    /// Waits until the next notification is due. Cancel safe. Must be called within a Tokio
+    /// runtime.
     pub async fn due(&self) {
         match self.next() {
             Some(next) => sleep(Duration::from_millis(next.since(clock::now()))).await,

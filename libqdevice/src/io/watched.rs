@@ -36,7 +36,8 @@ impl WatchedChild {
         })
     }
 
-    /// Returns the child's standard output, if the command asked for a pipe. Later calls return `None`.
+    /// Returns the child's standard output, if the command asked for a pipe. Later calls return
+    /// `None`.
     pub fn take_stdout(&mut self) -> Option<ChildStdout> {
         self.child.stdout.take()
     }

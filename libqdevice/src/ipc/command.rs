@@ -10,14 +10,16 @@ pub enum Command {
     Security,
     /// Shows the last run of the heuristics commands. The C program does not have this request.
     Heuristics,
-    /// Arbitrates a cluster whose earlier server no longer runs. The C program does not have this request.
+    /// Arbitrates a cluster whose earlier server no longer runs. The C program does not have this
+    /// request.
     TakeOver,
     /// Casts the vote without an arbiter. The C program does not have this request.
     ForceQuorum,
     /// Fails if [`ForceQuorum`](Self::ForceQuorum) would, and changes nothing.
     CheckForceQuorum,
     Shutdown,
-    /// Stops reporting a cluster as lost, or on a node, closes its alarms at the next stop. The C program does not have this request.
+    /// Stops reporting a cluster as lost, or on a node, closes its alarms at the next stop. The C
+    /// program does not have this request.
     Forget,
 }
 

@@ -13,7 +13,8 @@ pub enum QnetdRequest {
     },
     /// Shows how many clients use TLS and certificates. The C program does not have this request.
     Security,
-    /// Arbitrates a cluster whose earlier server no longer runs. The C program does not have this request.
+    /// Arbitrates a cluster whose earlier server no longer runs. The C program does not have this
+    /// request.
     TakeOver(ClusterName),
     /// Stops reporting a cluster as lost. The C program does not have this request.
     Forget(ClusterName),
@@ -72,19 +73,24 @@ pub enum QdeviceRequest {
     Status(Verbosity),
     /// Shows the last run of the heuristics commands. The C program does not have this request.
     Heuristics,
-    /// Counts the arbiters in corosync.conf without the absent nodes. The C program does not have this request.
+    /// Counts the arbiters in corosync.conf without the absent nodes. The C program does not have
+    /// this request.
     TakeOver,
-    /// Like [`TakeOver`](Self::TakeOver), but the order ends if the client disconnects while it waits.
+    /// Like [`TakeOver`](Self::TakeOver), but the order ends if the client disconnects while it
+    /// waits.
     TakeOverAttached,
     /// Casts the vote without an arbiter. The C program does not have this request.
     ForceQuorum,
-    /// Like [`ForceQuorum`](Self::ForceQuorum), but the order ends if the client disconnects before the vote is cast.
+    /// Like [`ForceQuorum`](Self::ForceQuorum), but the order ends if the client disconnects before
+    /// the vote is cast.
     ///
-    /// An older daemon ignores the second word of the request, and closes the connection after its reply.
+    /// An older daemon ignores the second word of the request, and closes the connection after its
+    /// reply.
     ForceQuorumAttached,
     /// Fails if [`ForceQuorum`](Self::ForceQuorum) would, and changes nothing.
     CheckForceQuorum,
-    /// Closes the alarms of the node at the next stop, because its device is being removed. The C program does not have this request.
+    /// Closes the alarms of the node at the next stop, because its device is being removed. The C
+    /// program does not have this request.
     Forget,
     /// Request for a reply in JSON. The C program does not have this request.
     Json(QdeviceJson),

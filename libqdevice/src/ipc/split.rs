@@ -12,11 +12,13 @@ pub struct Split {
 }
 
 impl Split {
-    /// Parses partitions such as `1,2/3` and unreachable nodes such as `2`. Nodes may also have their names: `db1,db2/db3`.
+    /// Parses partitions such as `1,2/3` and unreachable nodes such as `2`. Nodes may also have
+    /// their names: `db1,db2/db3`.
     ///
     /// # Errors
     ///
-    /// A partition is empty, a node is in two partitions, or an unreachable node is in no partition.
+    /// A partition is empty, a node is in two partitions, or an unreachable node is in no
+    /// partition.
     pub fn parse(
         parts: &[u8],
         unreachable: &[u8],
@@ -59,7 +61,8 @@ impl Split {
     }
 }
 
-/// Parses ids or names of nodes, separated by commas. `None` if one is invalid or repeated, or if there are none.
+/// Parses ids or names of nodes, separated by commas. `None` if one is invalid or repeated, or if
+/// there are none.
 fn ids(text: &[u8], names: &NodeNames) -> Option<BTreeSet<NodeId>> {
     let mut found = BTreeSet::new();
     for word in std::str::from_utf8(text).ok()?.split(',') {

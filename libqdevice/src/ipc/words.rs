@@ -73,7 +73,8 @@ impl<'a> Words<'a> {
         word
     }
 
-    /// Appends the text up to the closing quote. If there is no closing quote, appends the rest of the request.
+    /// Appends the text up to the closing quote. If there is no closing quote, appends the rest of
+    /// the request.
     fn quoted_part(&mut self, word: &mut Vec<u8>) {
         while let Some(byte) = self.next_byte() {
             match byte {

@@ -37,7 +37,8 @@ impl<B> EventPublisher<B> {
         self.is_unplanned_restart
     }
 
-    /// Returns the mail about the published events. Unlike a reader of the feed, it misses none of them.
+    /// Returns the mail about the published events. Unlike a reader of the feed, it misses none of
+    /// them.
     pub const fn outbox(&self) -> &Outbox {
         &self.outbox
     }

@@ -14,7 +14,8 @@ pub struct Feed {
     source: Source,
     sequence: u64,
     sender: Sender<Arc<Record>>,
-    /// Shared with the readers that only run hooks: until when they need no events, in milliseconds since boot.
+    /// Shared with the readers that only run hooks: until when they need no events, in milliseconds
+    /// since boot.
     hooks: Arc<AtomicU64>,
 }
 
@@ -136,7 +137,8 @@ impl Records {
         }
     }
 
-    /// Waits for a record. Returns it with all others that have arrived, and the number of missed ones. Cancel safe.
+    /// Waits for a record. Returns it with all others that have arrived, and the number of missed
+    /// ones. Cancel safe.
     ///
     /// `None` if the feed is closed.
     pub async fn batch(&mut self) -> Option<(Vec<Arc<Record>>, u64)> {

@@ -1,4 +1,5 @@
-//! Problems of clusters that the server knows from their past, and that a report of the connected nodes cannot show.
+//! Problems of clusters that the server knows from their past, and that a report of the connected
+//! nodes cannot show.
 
 use super::Moment;
 use super::checks::Finding;
@@ -17,7 +18,8 @@ pub struct LostCluster {
     pub since_ms: Moment,
     /// Whether the last node has stopped its daemon cleanly.
     pub shut_down: bool,
-    /// Whether the cluster was already gone when the server started. `since_ms` is then the time of that start.
+    /// Whether the cluster was already gone when the server started. `since_ms` is then the time of
+    /// that start.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub since_start: bool,
     /// Whether the server has rejected clients of the cluster since the loss.

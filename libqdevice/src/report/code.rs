@@ -5,11 +5,13 @@ use crate::base::words::words;
 words! {
     /// Kind of a finding. Programs match its word, never the English text.
     ///
-    /// A new code needs a row in docs/reference/codes.md, and an entry in tests/data/cures.txt that tests its fix.
+    /// A new code needs a row in docs/reference/codes.md, and an entry in tests/data/cures.txt that
+    /// tests its fix.
     pub enum Code {
         /// The check found no problems.
         Passed = "passed";
-        /// The user does not have permission to read the data needed for a check, so its result is unknown.
+        /// The user does not have permission to read the data needed for a check, so its result is
+        /// unknown.
         NoPermission = "no-permission";
         /// A check could not be completed, so its result is unknown.
         CheckFailed = "check-failed";
@@ -43,7 +45,8 @@ words! {
         NoConf = "no-conf";
         /// The node list in corosync.conf does not contain this machine.
         NotANode = "not-a-node";
-        /// A node has an older version of corosync.conf than the others, which causes corosync to exit there.
+        /// A node has an older version of corosync.conf than the others, which causes corosync to
+        /// exit there.
         ConfOutdated = "conf-outdated";
         /// corosync does not accept corosync.conf.
         ConfSyntax = "conf-syntax";
@@ -97,9 +100,11 @@ words! {
         ArbiterMissing = "arbiter-missing";
         /// An arbiter's replies arrive too late for the node to cast its vote.
         SlowLink = "slow-link";
-        /// An administrator has forced the vote, so no arbiter is protecting the cluster from split brain.
+        /// An administrator has forced the vote, so no arbiter is protecting the cluster from split
+        /// brain.
         Forced = "forced";
-        /// The arbiter is rejecting a node because the other nodes use a different algorithm or tie-breaker.
+        /// The arbiter is rejecting a node because the other nodes use a different algorithm or
+        /// tie-breaker.
         SettingsDiffer = "settings-differ";
         /// The nodes of one cluster have different cluster names.
         OtherName = "other-name";
@@ -109,13 +114,16 @@ words! {
         NamedTwice = "named-twice";
         /// The arbiters in use differ from those listed in corosync.conf.
         ChangingArbiters = "changing-arbiters";
-        /// The arbiters in corosync.conf are responding, but the nodes have agreed to use different ones, which are not.
+        /// The arbiters in corosync.conf are responding, but the nodes have agreed to use different
+        /// ones, which are not.
         VoteNotCounted = "vote-not-counted";
-        /// A cluster previously used another arbiter and will not get the vote until all its nodes are connected.
+        /// A cluster previously used another arbiter and will not get the vote until all its nodes
+        /// are connected.
         EarlierServer = "earlier-server";
         /// A node cannot save the list of active arbiters.
         CannotStore = "cannot-store";
-        /// An arbiter shares a machine with a node or another arbiter, or is reached through another node, so both would fail together.
+        /// An arbiter shares a machine with a node or another arbiter, or is reached through
+        /// another node, so both would fail together.
         SharedMachine = "shared-machine";
         /// The arbiter's host name does not resolve to a usable address.
         NameUnresolved = "name-unresolved";
@@ -165,7 +173,8 @@ words! {
         CaExpiry = "ca-expiry";
         /// The system's crypto policy rejects a key or a signature.
         WeakKey = "weak-key";
-        /// The CA is not marked as trusted, or the CA certificate file that new nodes need is missing.
+        /// The CA is not marked as trusted, or the CA certificate file that new nodes need is
+        /// missing.
         CaNotPublished = "ca-not-published";
         /// The list of revoked certificates has invalid lines.
         RevocationList = "revocation-list";

@@ -44,13 +44,16 @@ pub struct DeviceReport {
     /// Nodes known to votequorum.
     pub quorum_nodes: Vec<QuorumNode>,
     pub expected_votes: u32,
-    /// Expected votes of a corosync that has just started with this node's corosync.conf. Older daemons do not say it.
+    /// Expected votes of a corosync that has just started with this node's corosync.conf. Older
+    /// daemons do not say it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expected_votes_at_start: Option<u64>,
-    /// Value of `quorum.expected_votes` that corosync.conf needs. Only while the node casts no vote for lack of it.
+    /// Value of `quorum.expected_votes` that corosync.conf needs. Only while the node casts no vote
+    /// for lack of it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub needed_expected_votes: Option<u64>,
-    /// Whether the node keeps its vote without a server, until its ring changes. Older daemons do not say it.
+    /// Whether the node keeps its vote without a server, until its ring changes. Older daemons do
+    /// not say it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub keeps_vote: Option<bool>,
     /// The order of an administrator to cast the vote without an arbiter. `null` if there is none.
@@ -68,13 +71,16 @@ pub struct DeviceReport {
     /// otherwise one that is not. `cast` and `history` describe the combined vote.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub servers: Vec<BackingServer>,
-    /// Servers on which all nodes have agreed. `null` if they have not: each node then counts those in its corosync.conf.
+    /// Servers on which all nodes have agreed. `null` if they have not: each node then counts those
+    /// in its corosync.conf.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub agreement: Option<AgreementReport>,
-    /// Nodes for which this one waits after `join`, before it casts its first vote. `null` if it does not wait.
+    /// Nodes for which this one waits after `join`, before it casts its first vote. `null` if it
+    /// does not wait.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub joining: Option<Vec<AwaitedNode>>,
-    /// Nodes with other names of arbiters in corosync.conf, while that prevents the first agreement.
+    /// Nodes with other names of arbiters in corosync.conf, while that prevents the first
+    /// agreement.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub other_host_names: Vec<NodeId>,
     /// Nodes that are known to be connected to enough of the servers that count.
@@ -125,7 +131,8 @@ pub struct AgreementReport {
 }
 
 impl AgreementReport {
-    /// Whether corosync.conf has fewer servers than count now. It may have another name for one of them.
+    /// Whether corosync.conf has fewer servers than count now. It may have another name for one of
+    /// them.
     pub fn drops_arbiters(&self) -> bool {
         self.configured.len() < self.servers.len()
     }
@@ -260,7 +267,8 @@ pub struct BackingServer {
     pub port: u16,
     /// Last decision of the server.
     pub vote: Vote,
-    /// Whether the vote of this server counts. Older daemons do not say it: `agreement` then names those that count.
+    /// Whether the vote of this server counts. Older daemons do not say it: `agreement` then names
+    /// those that count.
     #[serde(default = "yes")]
     pub counts: bool,
     pub link: LinkReport,
@@ -330,19 +338,23 @@ pub struct LinkReport {
     /// Shorter of the last two times that the server needed to reply; `null` while disconnected.
     #[serde(default)]
     pub round_trip_ms: Option<u64>,
-    /// Longest round trip with which this node can cast the vote of the server; `null` while disconnected.
+    /// Longest round trip with which this node can cast the vote of the server; `null` while
+    /// disconnected.
     #[serde(default)]
     pub round_trip_limit_ms: Option<u64>,
     /// Whether the server gives leases. The C server does not. `null` while disconnected.
     #[serde(default)]
     pub has_lease: Option<bool>,
-    /// Whether this node had its last vote from another server, and the nodes have no agreement. This server then waits for all nodes.
+    /// Whether this node had its last vote from another server, and the nodes have no agreement.
+    /// This server then waits for all nodes.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub replaces_server: bool,
-    /// When a restarted server expects to give its vote. It first waits for the votes that it may have given before.
+    /// When a restarted server expects to give its vote. It first waits for the votes that it may
+    /// have given before.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub waits_until_ms: Option<Moment>,
-    /// Other members of this partition that are not connected to the server. Empty if the server does not tell, as with C.
+    /// Other members of this partition that are not connected to the server. Empty if the server
+    /// does not tell, as with C.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unconnected_members: Vec<NodeId>,
     /// Successful connections since the daemon started.
@@ -352,7 +364,8 @@ pub struct LinkReport {
 }
 
 impl LinkReport {
-    /// Returns for how many more seconds a restarted server holds its vote back. `None` if it does not.
+    /// Returns for how many more seconds a restarted server holds its vote back. `None` if it does
+    /// not.
     pub fn seconds_of_wait(&self, now: Moment) -> Option<u64> {
         let end = self.waits_until_ms.filter(|end| end.0 > now.0)?;
         Some((end.0 - now.0).div_ceil(1_000))
@@ -380,12 +393,14 @@ pub struct LinkFailure {
     pub at_ms: Moment,
     /// Reason, as in the log.
     pub text: String,
-    /// Cause, if it is another than a stopped server or a broken network. Older daemons do not say it.
+    /// Cause, if it is another than a stopped server or a broken network. Older daemons do not say
+    /// it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cause: Option<FailureCause>,
 }
 
-// The released `LinkFault` and the reports of released daemons carry a failure only as a line of the log, so these methods read it.
+// The released `LinkFault` and the reports of released daemons carry a failure only as a line of
+// the log, so these methods read it.
 impl LinkFailure {
     /// Returns the text without the fix that it may end with.
     pub(crate) fn reason(&self) -> &str {
@@ -395,7 +410,8 @@ impl LinkFailure {
 
     /// Whether the server has answered, but TLS has failed.
     pub fn is_of_tls(&self) -> bool {
-        // With TLS 1.3, a node reads the alert of the server only after its handshake. So only the text shows it.
+        // With TLS 1.3, a node reads the alert of the server only after its handshake. So only the
+        // text shows it.
         let alerts = ["the server aborted the handshake", "the server rejected"];
         self.cause == Some(FailureCause::Tls) || alerts.iter().any(|one| self.text.contains(one))
     }
@@ -423,7 +439,8 @@ words! {
         Disconnected = "disconnected";
         /// Connecting.
         Connecting = "connecting";
-        /// No address could be reached; the next attempt follows when the connect timeout has passed.
+        /// No address could be reached; the next attempt follows when the connect timeout has
+        /// passed.
         ConnectFailed = "connect-failed";
         /// Connected; the server decides the vote.
         Connected = "connected";

@@ -45,7 +45,8 @@ pub enum Step {
     /// Changes the file of this name.
     #[error("{0} in {1} on every node")]
     Edit(Remedy, &'static str),
-    /// Proxmox VE then reloads the file by itself. [Proxmox VE Administration Guide, "Edit corosync.conf"]
+    /// Proxmox VE then reloads the file by itself. [Proxmox VE Administration Guide, "Edit
+    /// corosync.conf"]
     #[error(
         "{0} in the file that all nodes share:
   cp /etc/pve/corosync.conf /etc/pve/corosync.conf.new
@@ -135,7 +136,8 @@ impl Fix {
         }
     }
 
-    /// Stops and starts the whole cluster, for a key that corosync reads only when it starts. `edits` come in between.
+    /// Stops and starts the whole cluster, for a key that corosync reads only when it starts.
+    /// `edits` come in between.
     pub fn restart_cluster(edits: impl IntoIterator<Item = Step>) -> Self {
         let daemons = Step::Run("systemctl start corosync-qdevice", Place::EveryNode);
         Self::new([Step::StopCluster])

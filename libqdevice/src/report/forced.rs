@@ -9,7 +9,8 @@ use serde::{Deserialize, Serialize};
 /// An administrator's order to cast the vote without an arbiter.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ForcedReport {
-    /// Whether the node casts the vote. Otherwise it still waits for the leases of the absent nodes.
+    /// Whether the node casts the vote. Otherwise it still waits for the leases of the absent
+    /// nodes.
     pub is_cast: bool,
     /// When these leases must have ended.
     pub starts_at_ms: Moment,

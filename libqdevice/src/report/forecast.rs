@@ -3,7 +3,8 @@ use super::{Heading, Health};
 use crate::base::NodeId;
 use serde::{Deserialize, Serialize};
 
-/// Output of `corosync-qdevice-tool --forecast --json`: every single failure of the cluster as it is now, and its effect.
+/// Output of `corosync-qdevice-tool --forecast --json`: every single failure of the cluster as it
+/// is now, and its effect.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Forecast {
     #[serde(flatten)]
@@ -39,17 +40,21 @@ pub struct Prediction {
     pub failure: Failure,
     /// Nodes that are quorate afterwards.
     pub go_on: Vec<NodeId>,
-    /// Expected time until these nodes are quorate again. 0 if the failure does not interrupt them, `null` if there are none.
+    /// Expected time until these nodes are quorate again. 0 if the failure does not interrupt them,
+    /// `null` if there are none.
     pub resume_ms: Option<u64>,
-    /// Shortest and longest value of `resume_ms`, if the program, heuristics or link of another node can make it vary by seconds.
+    /// Shortest and longest value of `resume_ms`, if the program, heuristics or link of another
+    /// node can make it vary by seconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub resume_range_ms: Option<[u64; 2]>,
-    /// Whether the heuristics decide which nodes go on. `go_on` and `stop` then assume equal results on all nodes.
+    /// Whether the heuristics decide which nodes go on. `go_on` and `stop` then assume equal
+    /// results on all nodes.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub depends_on_heuristics: bool,
     /// Other nodes that still run. They lose their quorum.
     pub stop: Vec<NodeId>,
-    /// Expected time until the nodes in `stop` lose their quorum. It varies with `resume_ms`. `null` if there are none.
+    /// Expected time until the nodes in `stop` lose their quorum. It varies with `resume_ms`.
+    /// `null` if there are none.
     pub stop_ms: Option<u64>,
     /// Whether another single failure could then stop all nodes.
     pub next_stops_all: bool,

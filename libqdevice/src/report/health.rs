@@ -36,21 +36,25 @@ words! {
         Healthy = "healthy";
         /// An administrator has forced the vote on this node.
         Forced = "forced";
-        /// corosync cannot complete a new membership, usually because a single link between two nodes is broken.
+        /// corosync cannot complete a new membership, usually because a single link between two
+        /// nodes is broken.
         RingStalled = "ring-stalled";
         /// A node cannot save the list of active arbiters.
         CannotStore = "cannot-store";
-        /// The nodes have different cluster names. Only nodes with the same name as the lowest-numbered node cast a vote.
+        /// The nodes have different cluster names. Only nodes with the same name as the
+        /// lowest-numbered node cast a vote.
         OtherName = "other-name";
         /// Two names in corosync.conf refer to the same arbiter.
         NamedTwice = "named-twice";
-        /// This node is withholding the vote, because corosync.conf allows the absent nodes to be quorate without it.
+        /// This node is withholding the vote, because corosync.conf allows the absent nodes to be
+        /// quorate without it.
         UnsafeVotes = "unsafe-votes";
         /// The node is not connected to enough arbiters to get the vote.
         NoArbiter = "no-arbiter";
         /// An arbiter's replies arrive too late for this node to cast its vote.
         SlowLink = "slow-link";
-        /// The arbiters in corosync.conf are connected, but the nodes have agreed to use others, which are not responding.
+        /// The arbiters in corosync.conf are connected, but the nodes have agreed to use others,
+        /// which are not responding.
         VoteNotCounted = "vote-not-counted";
         /// The arbiters have not made a decision on this partition yet.
         Waiting = "waiting";

@@ -34,7 +34,8 @@ words! {
         Off = "off", "Disabled";
         /// Heuristics run for every new membership and every new connection to the server.
         Sync = "sync", "Enabled only on sync";
-        /// Heuristics run periodically, for every new membership and for every new connection to the server.
+        /// Heuristics run periodically, for every new membership and for every new connection to
+        /// the server.
         On = "on", "Enabled";
     }
 }
@@ -46,7 +47,8 @@ impl HeuristicsMode {
     }
 }
 
-/// Output of `corosync-qdevice-tool --heuristics --json`: results of the last run of the heuristics commands.
+/// Output of `corosync-qdevice-tool --heuristics --json`: results of the last run of the heuristics
+/// commands.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HeuristicsRun {
     #[serde(flatten)]
@@ -81,7 +83,8 @@ pub struct CommandResult {
 impl CommandResult {
     /// Whether the command reports a healthy node that does not run the service.
     ///
-    /// It does so with exit status 1 and a fixed last line on stderr. The C program counts this as a failure.
+    /// It does so with exit status 1 and a fixed last line on stderr. The C program counts this as
+    /// a failure.
     pub fn is_passive(&self) -> bool {
         let last_line = self.stderr.last().map(String::as_str);
         self.status == Some(1) && last_line == Some("corosync-qdevice: passive node")

@@ -2,7 +2,8 @@ use super::Moment;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// Reply to the requests `json hooks` and `json test-hooks`: how the hooks have ended since the start of the daemon.
+/// Reply to the requests `json hooks` and `json test-hooks`: how the hooks have ended since the
+/// start of the daemon.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct HooksReport {
     /// Setting `event_hook` of the daemon.
@@ -15,7 +16,8 @@ pub struct HooksReport {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HookReport {
     pub last: HookRun,
-    /// Last failure, until the hook succeeds for the same event or in a test. A hook also succeeds for the events that it ignores.
+    /// Last failure, until the hook succeeds for the same event or in a test. A hook also succeeds
+    /// for the events that it ignores.
     pub failure: Option<HookRun>,
 }
 

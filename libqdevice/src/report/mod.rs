@@ -1,7 +1,8 @@
 //! JSON reports that the daemons write and the tools read. docs/json-schema.json describes them.
 //!
-//! New fields may be added at any time. They need a default that is never wrong, because tools also read reports of older daemons. The schema
-//! does not require them but has a `$comment` there. Removing a field or changing its meaning needs a new [`SCHEMA`].
+//! New fields may be added at any time. They need a default that is never wrong, because tools also
+//! read reports of older daemons. The schema does not require them but has a `$comment` there.
+//! Removing a field or changing its meaning needs a new [`SCHEMA`].
 //! Times are milliseconds since 1970, UTC; durations are milliseconds. `null` means not applicable.
 
 mod alarms;

@@ -2,7 +2,8 @@
 
 use crate::base::{NodeId, NodeNames, TlsSupport, shell_command};
 
-/// Formats a list of nodes: `db1`, `db1 and node 2`, `nodes 1, 2 and 3`. An empty list gives `no node`.
+/// Formats a list of nodes: `db1`, `db1 and node 2`, `nodes 1, 2 and 3`. An empty list gives
+/// `no node`.
 pub fn nodes(names: &NodeNames, ids: &[NodeId]) -> String {
     let [some @ .., last] = ids else {
         return "no node".to_owned();

@@ -4,7 +4,8 @@ use super::{HealthLevel, HealthState};
 use crate::base::NodeId;
 use serde::{Deserialize, Serialize};
 
-/// A problem with its subject. Messages list problems in this order, and stored files have these names.
+/// A problem with its subject. Messages list problems in this order, and stored files have these
+/// names.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Problem {

@@ -2,7 +2,8 @@ use super::{Heading, Moment};
 use crate::base::{NodeId, NodeState};
 use serde::{Deserialize, Serialize};
 
-/// Output of `corosync-qdevice-tool --quorum --json`: data of votequorum, as in corosync-quorumtool.
+/// Output of `corosync-qdevice-tool --quorum --json`: data of votequorum, as in
+/// corosync-quorumtool.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct QuorumView {
     #[serde(flatten)]
@@ -22,7 +23,8 @@ pub struct QuorumView {
     /// Nodes known to votequorum.
     pub nodes: Vec<VoterReport>,
     pub device_votes: u32,
-    /// Time without a token after which corosync looks for a failed node. `null` if corosync does not say it.
+    /// Time without a token after which corosync looks for a failed node. `null` if corosync does
+    /// not say it.
     #[serde(default)]
     pub token_ms: Option<u64>,
     /// Time that corosync then waits for a silent node. `null` if corosync does not say it.
@@ -31,7 +33,8 @@ pub struct QuorumView {
 }
 
 impl QuorumView {
-    /// Creates a view for tests: that of node 1 in a quorate cluster, in which each node and the device have one vote.
+    /// Creates a view for tests: that of node 1 in a quorate cluster, in which each node and the
+    /// device have one vote.
     ///
     /// `nodes` has the state and the device flags of the nodes 1, 2 and so on.
     #[doc(hidden)]
@@ -73,7 +76,8 @@ impl QuorumView {
         self.member(node).is_some()
     }
 
-    /// Whether a node of this partition has registered a device. Its corosync then runs with no setting that excludes one.
+    /// Whether a node of this partition has registered a device. Its corosync then runs with no
+    /// setting that excludes one.
     pub fn is_device_registered(&self, node: NodeId) -> bool {
         self.has_device_flag(node, "registered")
     }

@@ -113,7 +113,8 @@ pub struct ClusterReport {
     pub finding: Finding,
     /// Disconnected node that delays the handover of the vote.
     pub waits_for: Option<WaitsFor>,
-    /// Whether the cluster had another server before, and gets no vote until all nodes are connected to this one.
+    /// Whether the cluster had another server before, and gets no vote until all nodes are
+    /// connected to this one.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub awaits_nodes: bool,
     /// Sequence number of the latest decision; 0 if none is stored.
@@ -155,13 +156,15 @@ pub type Disconnects = BTreeMap<String, u64>;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeReport {
     pub id: NodeId,
-    /// Name of the node. `None` if the node did not send it, or if the daemon is of a release that does not say it.
+    /// Name of the node. `None` if the node did not send it, or if the daemon is of a release that
+    /// does not say it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub name: Option<NodeName>,
     /// Peer address: `address:port`.
     pub address: String,
     pub protection: Protection,
-    /// SHA-256 of the node's certificate. `None` if it has shown none, or if the daemon is of a release that does not say it.
+    /// SHA-256 of the node's certificate. `None` if it has shown none, or if the daemon is of a
+    /// release that does not say it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub certificate: Option<String>,
     pub connected_at_ms: Moment,
@@ -175,15 +178,15 @@ pub struct NodeReport {
     pub ring: RingId,
     pub membership: Vec<NodeId>,
     pub heuristics: HeuristicsResults,
-    /// Whether votequorum considers the node's partition quorate. False until the node reports it. `None` if the
-    /// daemon is of a release that does not say it.
+    /// Whether votequorum considers the node's partition quorate. False until the node reports it.
+    /// `None` if the daemon is of a release that does not say it.
     pub quorate: Option<bool>,
     /// Last vote of any kind sent to the node.
     pub vote: Option<Vote>,
     /// Last ACK or NACK sent to the node.
     pub ruling: Option<Vote>,
-    /// Last vote other than `no-change`: the one that the node follows. `None` if there is none, or if the daemon is of a
-    /// release that does not say it.
+    /// Last vote other than `no-change`: the one that the node follows. `None` if there is none, or
+    /// if the daemon is of a release that does not say it.
     #[serde(default)]
     pub current_vote: Option<Vote>,
     /// Whether the node may cast the vote now. Always false for the algorithm `test`.
@@ -258,7 +261,8 @@ impl ClusterReport {
         configured.difference(&connected).copied().collect()
     }
 
-    /// Whether all connected nodes withhold the vote after `join` or `arbiters set`, whatever this server decides.
+    /// Whether all connected nodes withhold the vote after `join` or `arbiters set`, whatever this
+    /// server decides.
     pub fn is_joining(&self) -> bool {
         self.nodes.iter().all(|node| node.joining)
     }

@@ -61,7 +61,8 @@ impl Clusters {
         id
     }
 
-    /// Removes a cluster whose last node has disconnected, but keeps its unexpired votes and its history.
+    /// Removes a cluster whose last node has disconnected, but keeps its unexpired votes and its
+    /// history.
     pub(super) fn remove_if_empty(
         &mut self,
         id: ClusterId,

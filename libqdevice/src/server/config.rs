@@ -4,10 +4,11 @@ use crate::base::{Handover, TlsSupport};
 /// Server configuration, fixed at start.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
 pub struct ServerConfig {
-    /// Id by which nodes recognise this server, even after a restart. `None` disables the check for another server.
+    /// Id by which nodes recognise this server, even after a restart. `None` disables the check for
+    /// another server.
     pub id: Option<u64>,
-    /// Identity by which the nodes recognise this server: a number derived from its certificates. `None` without certificates.
-    /// Then only the name counts.
+    /// Identity by which the nodes recognise this server: a number derived from its certificates.
+    /// `None` without certificates. Then only the name counts.
     pub identity: Option<u64>,
     /// Random number of this process. A node notices by it that two names lead to the same server.
     pub run: Option<u64>,

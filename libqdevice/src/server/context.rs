@@ -48,7 +48,8 @@ impl<'a> Turn<'a> {
         }
     }
 
-    /// Sends a message without a vote. An ACK is discarded, because it needs [`send_vote`](Self::send_vote).
+    /// Sends a message without a vote. An ACK is discarded, because it needs
+    /// [`send_vote`](Self::send_vote).
     pub(super) fn send(&mut self, peer: PeerId, message: Message) {
         if !has_ack(&message) {
             self.send_if_open(peer, message);

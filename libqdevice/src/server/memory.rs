@@ -1,4 +1,5 @@
-//! Format of the state file. [`GuardStore`](crate::vote::guard::GuardStore) decides what is saved, and whether to trust it.
+//! Format of the state file. [`GuardStore`](crate::vote::guard::GuardStore) decides what is saved,
+//! and whether to trust it.
 
 use super::config::WITHOUT_CERTIFICATES;
 use crate::base::{ClusterName, Millis, NodeId, RingId, StoredFault, Time, parse_stored};
@@ -20,11 +21,12 @@ pub struct Memory {
     /// Uptime of the machine when the state was saved, in milliseconds. Absent in version 1.
     #[serde(default)]
     saved_at_ms: u64,
-    /// Identity of the server that saved the state, or 0 if that server had no certificates. Releases up to 4.0.0-rc.2 did not write this field.
+    /// Identity of the server that saved the state, or 0 if that server had no certificates.
+    /// Releases up to 4.0.0-rc.2 did not write this field.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     identity: Option<u64>,
-    /// Set if nodes may have received votes that are missing from this state. The value is the time from the last such vote to the server's
-    /// stop, in milliseconds.
+    /// Set if nodes may have received votes that are missing from this state. The value is the time
+    /// from the last such vote to the server's stop, in milliseconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     unknown_votes_age_ms: Option<u64>,
     clusters: Vec<ClusterMemory>,
@@ -47,19 +49,20 @@ struct VoteMemory {
     node: NodeId,
     ring: RingId,
     ring_nodes: BTreeSet<NodeId>,
-    /// Remaining time of the vote, in milliseconds. This value applies if a member of `ring` has moved to the partition that gets the vote
-    /// next. See [`Until::moved`](crate::vote::guard::Until::moved).
+    /// Remaining time of the vote, in milliseconds. This value applies if a member of `ring` has
+    /// moved to the partition that gets the vote next. See
+    /// [`Until::moved`](crate::vote::guard::Until::moved).
     moved_ms: u32,
-    /// Remaining time of the vote, in milliseconds. This value applies if `ring` may still be intact. See
-    /// [`Until::apart`](crate::vote::guard::Until::apart).
+    /// Remaining time of the vote, in milliseconds. This value applies if `ring` may still be
+    /// intact. See [`Until::apart`](crate::vote::guard::Until::apart).
     apart_ms: u32,
 }
 
 /// Format version. Increase it for every change that an older program would misread.
 const VERSION: u64 = 3;
 
-/// Format version of release 4.0.0-alpha.1, which wrote the file while running and included no timestamp. This format is still accepted, to
-/// support upgrades.
+/// Format version of release 4.0.0-alpha.1, which wrote the file while running and included no
+/// timestamp. This format is still accepted, to support upgrades.
 const UNDATED_VERSION: u64 = 1;
 
 impl Memory {
@@ -91,7 +94,8 @@ impl Memory {
     ///
     /// # Panics
     ///
-    /// Does not panic in practice, because the state can always be represented as JSON and writing to a `Vec` cannot fail.
+    /// Does not panic in practice, because the state can always be represented as JSON and writing
+    /// to a `Vec` cannot fail.
     pub fn to_text(&self) -> Vec<u8> {
         let mut text = Vec::new();
         self.write(&mut text)
@@ -99,7 +103,8 @@ impl Memory {
         text
     }
 
-    /// Writes the contents of the state file to `out`. The output is streamed, because it may be large.
+    /// Writes the contents of the state file to `out`. The output is streamed, because it may be
+    /// large.
     pub fn write(&self, out: &mut impl Write) -> io::Result<()> {
         serde_json::to_writer_pretty(&mut *out, self)?;
         out.write_all(b"\n")

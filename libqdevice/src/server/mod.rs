@@ -1,6 +1,7 @@
 //! The arbiter: all decisions of `corosync-qnetd`.
 //!
-//! [`Server`] is the interface. `routing` passes each event to the parts that it concerns, and each part keeps its state private:
+//! [`Server`] is the interface. `routing` passes each event to the parts that it concerns, and each
+//! part keeps its state private:
 //!
 //! | Part | Knows |
 //! |---|---|
@@ -10,7 +11,8 @@
 //! | `memory` | the format of the file that a clean stop passes on to the next start |
 //! | `diagnostics` | log lines, history and reports. No decision depends on them |
 //!
-//! Only the [`guard`](crate::vote::guard) can give the vote. The voting algorithms are in [`vote`](crate::vote), the wire format is in [`wire`](crate::wire).
+//! Only the [`guard`](crate::vote::guard) can give the vote. The voting algorithms are in
+//! [`vote`](crate::vote), the wire format is in [`wire`](crate::wire).
 
 mod admission;
 mod cluster;
@@ -56,8 +58,8 @@ pub type Identity = ClientCertificate;
 /// Pass events to [`handle`](Self::handle). Call [`handle_timeout`](Self::handle_timeout) at
 /// [`next_deadline`](Self::next_deadline). Perform the returned actions in order.
 ///
-/// A call costs O(log n) in the number of clients and clusters, plus the size of the affected cluster's
-/// reports.
+/// A call costs O(log n) in the number of clients and clusters, plus the size of the affected
+/// cluster's reports.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Server {
     config: ServerConfig,
@@ -104,7 +106,8 @@ impl Server {
         Some(cluster.number())
     }
 
-    /// Returns the nodes of a cluster that may cast the vote, with their grants: connected nodes first.
+    /// Returns the nodes of a cluster that may cast the vote, with their grants: connected nodes
+    /// first.
     pub fn grants(&self, cluster: &ClusterName) -> Vec<(NodeId, Grant)> {
         let Some(cluster) = self.parts.clusters.named(cluster) else {
             return Vec::new();
@@ -122,7 +125,8 @@ impl Server {
         self.config.max_clients
     }
 
-    /// Checks whether an administrator may let this server arbitrate the cluster without its absent nodes.
+    /// Checks whether an administrator may let this server arbitrate the cluster without its absent
+    /// nodes.
     pub fn check_take_over(&self, name: &ClusterName) -> Result<(), NoTakeOver> {
         match self.parts.clusters.named(name) {
             Some(cluster) => cluster.check_take_over(),
@@ -130,7 +134,8 @@ impl Server {
         }
     }
 
-    /// Returns the state to save at a clean stop. `boot_id` identifies the current boot of the machine.
+    /// Returns the state to save at a clean stop. `boot_id` identifies the current boot of the
+    /// machine.
     ///
     /// The caller must send nothing afterwards, because the state would lack a later grant.
     pub fn memory(&self, now: Time, boot_id: String) -> Memory {
@@ -142,14 +147,15 @@ impl Server {
         Memory::new(boot_id, saved)
     }
 
-    /// Loads the vote state that the last server process saved, unless it is older than a minute or belongs to another
-    /// identity.
+    /// Loads the vote state that the last server process saved, unless it is older than a minute or
+    /// belongs to another identity.
     ///
     /// Without saved state, this server does not know which nodes still have a vote. A node that
     /// reports a kept vote keeps it. Other partitions get no vote until the unknown votes have
     /// expired.
     ///
-    /// The caller must call this before the first connection, and must load a saved state only once.
+    /// The caller must call this before the first connection, and must load a saved state only
+    /// once.
     pub fn restore(&mut self, now: Time, saved: Option<Memory>) {
         let identity = self.config.identity_number();
         self.parts
@@ -164,12 +170,14 @@ impl Server {
 
     /// Notes that the server has loaded the certificates of another identity.
     ///
-    /// Another machine may have given votes under that identity until now. So clusters that connect later wait for them.
+    /// Another machine may have given votes under that identity until now. So clusters that connect
+    /// later wait for them.
     pub fn expect_votes_of_other_identity(&mut self, now: Time) {
         self.parts.guards.expect_unknown_votes(now);
     }
 
-    /// Gives new connections the identity that a restart would give them. An id that was the old identity follows.
+    /// Gives new connections the identity that a restart would give them. An id that was the old
+    /// identity follows.
     pub fn set_identity(&mut self, identity: Option<u64>) {
         if self.config.id == self.config.identity {
             self.config.id = identity;

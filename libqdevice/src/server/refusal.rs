@@ -20,7 +20,8 @@ pub enum Refusal {
     BeforeInit(MsgType),
     #[error("Received {} message without {}", .0.in_words(), .1)]
     Missing(MsgType, &'static str),
-    /// The cluster name contains control characters, which could forge lines of log and status text.
+    /// The cluster name contains control characters, which could forge lines of log and status
+    /// text.
     #[error("Received preinit message with control characters in the cluster name")]
     UnprintableName,
     #[error("Received preinit message with a cluster name of more than 255 bytes")]

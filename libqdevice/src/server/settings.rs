@@ -5,7 +5,8 @@ settings! {
     /// Advanced settings of the server: `corosync-qnetd -S name=value`.
     /// [C: qnetd-advanced-settings.c, qnet-config.h]
     ///
-    /// Message sizes are in bytes and include the header. Settings are not checked against each other.
+    /// Message sizes are in bytes and include the header. Settings are not checked against each
+    /// other.
     pub struct QnetdSettings {
         /// Backlog of the network socket, see listen(2). The system may limit it further.
         listen_backlog: u32 = 4096, 1..=INT_MAX;
@@ -15,16 +16,19 @@ settings! {
         max_client_send_size: u64 = 32_768, 16..=LLONG_MAX;
         /// Longest message accepted from a client, in bytes.
         max_client_receive_size: u64 = 32_768, 16..=LLONG_MAX;
-        /// Maximum number of messages per second from all clients of one cluster combined, or 0 for no limit. The first 20
-        /// messages per second from each client are exempt, and a long message is counted as one message per 256 bytes. When
-        /// the limit is exceeded, the arbiter delays reading further messages.
+        /// Maximum number of messages per second from all clients of one cluster combined, or 0 for
+        /// no limit. The first 20 messages per second from each client are exempt, and a long
+        /// message is counted as one message per 256 bytes. When the limit is exceeded, the arbiter
+        /// delays reading further messages.
         max_cluster_requests: u64 = 500, 0..=U32_MAX;
-        /// Maximum number of messages per second from all clients at one IP address that have not joined their clusters yet.
-        /// Messages are counted in the same way as for `max_cluster_requests`.
+        /// Maximum number of messages per second from all clients at one IP address that have not
+        /// joined their clusters yet. Messages are counted in the same way as for
+        /// `max_cluster_requests`.
         max_address_requests: u64 = 5000, 0..=U32_MAX;
-        /// Total memory, in bytes, for buffering client messages until the replies have been sent. Each client is guaranteed
-        /// 4 KiB, and the arbiter delays reading longer messages when the memory is used up. Clients that do not read their
-        /// replies are limited to half of this memory between them.
+        /// Total memory, in bytes, for buffering client messages until the replies have been sent.
+        /// Each client is guaranteed 4 KiB, and the arbiter delays reading longer messages when the
+        /// memory is used up. Clients that do not read their replies are limited to half of this
+        /// memory between them.
         max_buffered_size: u64 = 268_435_456, 1_048_576..=LLONG_MAX;
         /// Directory of the NSS database.
         nss_db_dir: String = "/etc/corosync/qnetd/nssdb".into();
@@ -34,8 +38,8 @@ settings! {
         heartbeat_interval_min: Millis = Millis(1000), 1..=u32::MAX;
         /// Longest heartbeat interval a client may request, in milliseconds.
         heartbeat_interval_max: Millis = Millis(120_000), 1..=u32::MAX;
-        /// Whether to disconnect unresponsive clients. An unresponsive node that holds a lease is disconnected regardless of
-        /// this setting.
+        /// Whether to disconnect unresponsive clients. An unresponsive node that holds a lease is
+        /// disconnected regardless of this setting.
         dpd_enabled: bool = true;
         /// Number of heartbeat intervals after which an unresponsive client is disconnected.
         dpd_interval_coefficient: Coefficient = Coefficient::from_thousandths(1500), 1..=1000;
@@ -43,9 +47,11 @@ settings! {
         lock_file: String = "/var/run/corosync-qnetd/corosync-qnetd.pid".into();
         /// Socket that corosync-qnetd-tool connects to.
         local_socket_file: String = "/var/run/corosync-qnetd/corosync-qnetd.sock".into();
-        /// Umask, in octal, for creating the local socket. If empty, the umask of the process is used.
+        /// Umask, in octal, for creating the local socket. If empty, the umask of the process is
+        /// used.
         local_socket_umask: Option<Umask> = None;
-        /// Group of the local socket, by name or number. If empty or -1, the group of the process is used.
+        /// Group of the local socket, by name or number. If empty or -1, the group of the process
+        /// is used.
         local_socket_gid: Option<Group> = None;
         /// Backlog of the local socket, see listen(2).
         local_socket_backlog: u32 = 10, 1..=INT_MAX;
@@ -55,19 +61,21 @@ settings! {
         ipc_max_receive_size: u64 = 4096, 1024..=LLONG_MAX;
         /// Longest reply sent on the local socket, in bytes.
         ipc_max_send_size: u64 = 10_485_760, 1024..=LLONG_MAX;
-        /// Whether the active partition keeps the vote when both halves are equal. This applies only to clients that do not
-        /// send their own setting.
+        /// Whether the active partition keeps the vote when both halves are equal. This applies
+        /// only to clients that do not send their own setting.
         keep_active_partition_tie_breaker: KeepActivePartition = KeepActivePartition::Disabled;
-        /// Controls when the vote held by a disconnected client can be given to another partition: after it has expired
-        /// (safe), or immediately, as in the C version (c).
+        /// Controls when the vote held by a disconnected client can be given to another partition:
+        /// after it has expired (safe), or immediately, as in the C version (c).
         vote_handover: Handover = Handover::Safe;
-        /// Whether the arbiter is available on the D-Bus system bus. Not available in the C version.
-        dbus: bool = true;
-        /// File in which granted votes are saved on a clean shutdown, to be restored at the next start. Each arbiter on a
-        /// machine needs its own file. An empty value disables the file. Not available in the C version.
-        state_file: String = "/var/lib/corosync-qnetd/state.json".into();
-        /// Program to run for every event, or a directory of programs. An empty value disables hooks. Not available in the C
+        /// Whether the arbiter is available on the D-Bus system bus. Not available in the C
         /// version.
+        dbus: bool = true;
+        /// File in which granted votes are saved on a clean shutdown, to be restored at the next
+        /// start. Each arbiter on a machine needs its own file. An empty value disables the file.
+        /// Not available in the C version.
+        state_file: String = "/var/lib/corosync-qnetd/state.json".into();
+        /// Program to run for every event, or a directory of programs. An empty value disables
+        /// hooks. Not available in the C version.
         event_hook: String = "/etc/corosync/qnetd/hooks.d".into();
         /// User that runs the hooks if the daemon runs as root. Not available in the C version.
         event_hook_user: String = "nobody".into();

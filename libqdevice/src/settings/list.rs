@@ -1,7 +1,7 @@
 /// Splits the argument of one `-S` into names and values. [C: dynar-getopt-lex.c]
 ///
-/// Entries are separated by `,`. A value may contain `=`, but not `,`. A name without `=` has an empty
-/// value. An empty name ends the list without an error.
+/// Entries are separated by `,`. A value may contain `=`, but not `,`. A name without `=` has an
+/// empty value. An empty name ends the list without an error.
 pub fn split(argument: &str) -> impl Iterator<Item = (&str, &str)> {
     argument
         .split(',')

@@ -17,8 +17,8 @@ pub trait Value: Sized {
     fn values(limits: &Self::Limits) -> String;
 }
 
-/// Parses a whole number like C's `strtoll`, but rejects trailing characters. Allows leading white space
-/// and a sign. [C: utils.c, `utils_strtonum_base`]
+/// Parses a whole number like C's `strtoll`, but rejects trailing characters. Allows leading white
+/// space and a sign. [C: utils.c, `utils_strtonum_base`]
 pub fn number(text: &str, radix: u32) -> Option<i64> {
     i64::from_str_radix(skip_white_space(text), radix).ok()
 }

@@ -54,8 +54,8 @@ impl Acceptor {
         let mut context = context(SslMethod::tls_server(), Some(own), anchors)?;
         let doing = CertError::openssl("configuring TLS");
         context.set_num_tickets(0).map_err(&doing)?;
-        // Without a context id, OpenSSL would reject clients that offer an old session instead of starting
-        // a new one.
+        // Without a context id, OpenSSL would reject clients that offer an old session instead of
+        // starting a new one.
         context.set_session_id_context(b"qnetd").map_err(&doing)?;
         Ok(Self {
             context: context.build(),

@@ -30,8 +30,8 @@ pub enum Misdated {
 }
 
 impl Connector {
-    /// Creates a connector. It accepts servers whose certificate has the name `server_name` and is signed by
-    /// `anchors`.
+    /// Creates a connector. It accepts servers whose certificate has the name `server_name` and is
+    /// signed by `anchors`.
     ///
     /// `own` is the certificate of the node, if it has one.
     pub fn new(
@@ -72,8 +72,8 @@ impl Connector {
         let internal = |error| TlsFault::internal(error);
         let stream = PrefixedStream::new(transport.plain()?, start);
         let mut ssl = Ssl::new(&self.context).map_err(internal)?;
-        // Tells the server which name we expect, as in the C program. If that fails, the name is still checked
-        // below.
+        // Tells the server which name we expect, as in the C program. If that fails, the name is
+        // still checked below.
         let _ = ssl.set_hostname(&self.server_name);
         let check = PeerCheck::new(Arc::clone(&self.anchors));
         let judge = check.clone();

@@ -8,8 +8,8 @@ use openssl::x509::verify::X509VerifyFlags;
 
 /// Creates the OpenSSL context for either side.
 ///
-/// The system selects versions and ciphers (`openssl.cnf`, crypto policies). Versions before TLS 1.2 are
-/// always disabled, as in the C programs.
+/// The system selects versions and ciphers (`openssl.cnf`, crypto policies). Versions before TLS
+/// 1.2 are always disabled, as in the C programs.
 pub(super) fn context(
     method: SslMethod,
     own: Option<&Credential>,
@@ -43,8 +43,8 @@ fn set_behaviour(context: &mut SslContextBuilder) -> Result<(), ErrorStack> {
     );
     // Reads a whole record with one system call instead of two.
     context.set_read_ahead(true);
-    // Accept connections that end without a close notification: a killed daemon cannot send one. A truncated
-    // message is detected by its length.
+    // Accept connections that end without a close notification: a killed daemon cannot send one. A
+    // truncated message is detected by its length.
     context.set_options(
         SslOptions::NO_COMPRESSION | SslOptions::NO_TICKET | SslOptions::IGNORE_UNEXPECTED_EOF,
     );
@@ -56,7 +56,8 @@ fn set_behaviour(context: &mut SslContextBuilder) -> Result<(), ErrorStack> {
 /// Returns a store that trusts the CAs in the database, whether they are self-signed or not.
 pub(super) fn store_of(anchors: &Anchors) -> Result<X509Store, ErrorStack> {
     let mut store = X509StoreBuilder::new()?;
-    // The flag ends a chain at the first CA of the database, and so skips the constraints of those above it.
+    // The flag ends a chain at the first CA of the database, and so skips the constraints of those
+    // above it.
     if anchors.has_intermediate_anchor() {
         store.set_flags(X509VerifyFlags::PARTIAL_CHAIN)?;
     }

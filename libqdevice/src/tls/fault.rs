@@ -28,7 +28,8 @@ pub enum Fix {
 impl Fix {
     const fn advice(self) -> &'static str {
         match self {
-            // Only the doctor can tell a node with old certificates from an arbiter that lacks the keys of the others.
+            // Only the doctor can tell a node with old certificates from an arbiter that lacks the
+            // keys of the others.
             Self::Enrol => ". Fix: run corosync-qdevice-tool doctor on the node",
             Self::Clock => {
                 ". Fix: compare the clocks of both hosts. If they agree, run corosync-qdevice-tool doctor on the node"
@@ -115,7 +116,8 @@ impl TlsFault {
 /// Converts an error on an established TLS connection to a [`TlsFault`] inside an [`io::Error`].
 ///
 /// With TLS 1.3, a client learns only after the handshake that the server rejected its certificate.
-/// An error of the socket stays as it is, because it shows whether the peer has closed the connection.
+/// An error of the socket stays as it is, because it shows whether the peer has closed the
+/// connection.
 pub(super) fn explained(error: io::Error, of_socket: Option<io::Error>, side: Side) -> io::Error {
     let ssl: Option<&Error> = error.get_ref().and_then(|inner| inner.downcast_ref());
     match (ssl, of_socket) {

@@ -175,7 +175,8 @@ impl<T: Send + 'static> Follower<T> {
         Some(loaded.value)
     }
 
-    /// Reports that the old certificates stay in use, unless the last reload failed in the same way.
+    /// Reports that the old certificates stay in use, unless the last reload failed in the same
+    /// way.
     fn report_fault(&mut self, error: &CertError) {
         let mut text = with_remedy(error, self.side, &self.dir);
         if matches!(error, CertError::Softoken { .. }) {
@@ -218,7 +219,8 @@ impl<T: Send + 'static> Follower<T> {
     }
 }
 
-/// Formats an error of the database in `dir`, followed by the command that fixes it, if there is one.
+/// Formats an error of the database in `dir`, followed by the command that fixes it, if there is
+/// one.
 pub fn with_remedy(error: &CertError, side: Side, dir: &Path) -> String {
     match error.remedy(side) {
         Some(remedy) => format!("{error}. Fix: {}", with_database(&remedy, side, dir)),

@@ -109,7 +109,8 @@ async fn accepts_client_with_valid_certificate() {
     assert_eq!(near.read(&mut received).await.unwrap(), 0, "an orderly end");
 }
 
-/// After a failed write, OpenSSL 3.5 queues a system error. The test queues one itself, so that it shows this with every version.
+/// After a failed write, OpenSSL 3.5 queues a system error. The test queues one itself, so that it
+/// shows this with every version.
 #[tokio::test]
 async fn write_to_stopped_node_is_a_closed_connection() {
     let authority = authority();
@@ -302,7 +303,8 @@ async fn keeps_tls_bytes_after_last_plain_message() {
     let server = async {
         let mut framed = Framed::new(Transport::Plain(far), 100);
         assert_eq!(framed.next(Reading::On).await.unwrap(), Ok(last));
-        // The client has already sent the start of its handshake. The bytes that were read must not be lost.
+        // The client has already sent the start of its handshake. The bytes that were read must not
+        // be lost.
         let (mut far, mut start) = framed.into_parts();
         let mut more = [0; 10];
         far.read_exact(&mut more).await.unwrap();
@@ -332,7 +334,8 @@ async fn rejects_plain_text_during_handshake() {
     let _ = reader.read_to_end(&mut answer).await;
     assert!(answer.len() <= 7, "an alert at most: {answer:?}");
 
-    // A plain message that the server sent too early must not be read as part of the TLS connection.
+    // A plain message that the server sent too early must not be read as part of the TLS
+    // connection.
     let node = connector(&authority, None);
     let (near, _far) = connection().await;
     let fault = node.connect(Transport::Plain(near), said).await;

@@ -69,7 +69,8 @@ impl Lifetime {
         })
     }
 
-    /// Returns subject, expiry and warning if the certificate has expired or expires within 30 days.
+    /// Returns subject, expiry and warning if the certificate has expired or expires within 30
+    /// days.
     pub fn ending(&self) -> Option<Ending> {
         let text = self.remark()?;
         let report = self.report()?;

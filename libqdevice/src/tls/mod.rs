@@ -1,10 +1,10 @@
 //! TLS for both daemons, with OpenSSL and the certificates of their NSS databases. Feature `tls`.
 //!
-//! The server checks which cluster a certificate belongs to, and the protocol decides when TLS starts. The
-//! system's crypto policy selects versions, ciphers and keys.
+//! The server checks which cluster a certificate belongs to, and the protocol decides when TLS
+//! starts. The system's crypto policy selects versions, ciphers and keys.
 //!
-//! When a database changes, new [`Acceptor`]s and [`Connector`]s are created. Existing connections keep the
-//! old certificates.
+//! When a database changes, new [`Acceptor`]s and [`Connector`]s are created. Existing connections
+//! keep the old certificates.
 
 mod acceptor;
 #[cfg(test)]

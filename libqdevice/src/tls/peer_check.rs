@@ -45,7 +45,8 @@ pub(super) enum Why {
 
 /// Whether a certificate is rejected because of its dates.
 ///
-/// Certificates that become valid within a day are always accepted, because clocks differ. NSS does the same.
+/// Certificates that become valid within a day are always accepted, because clocks differ. NSS does
+/// the same.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Dates {
     /// Certificates that have expired or are not valid yet are rejected.

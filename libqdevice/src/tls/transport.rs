@@ -28,7 +28,8 @@ pub struct Encrypted {
 }
 
 impl Transport {
-    /// Returns the identity of the peer: the [`key_number`] of the CA that has issued its certificate. `None` without TLS.
+    /// Returns the identity of the peer: the [`key_number`] of the CA that has issued its
+    /// certificate. `None` without TLS.
     pub fn peer_identity(&self) -> Option<u64> {
         let Self::Tls(encrypted) = self else {
             return None;
@@ -140,7 +141,8 @@ impl PrefixedStream {
         }
     }
 
-    /// Returns the error of the last read or write. OpenSSL 3.5 replaces it with an error of its own.
+    /// Returns the error of the last read or write. OpenSSL 3.5 replaces it with an error of its
+    /// own.
     pub(super) fn failure(&self) -> Option<io::Error> {
         self.failure.map(io::Error::from_raw_os_error)
     }

@@ -42,7 +42,8 @@ impl Watch {
         }
     }
 
-    /// Returns the state of the files. Runs on a blocking thread, because a file system may be slow.
+    /// Returns the state of the files. Runs on a blocking thread, because a file system may be
+    /// slow.
     async fn look(&self) -> Vec<Option<Stamp>> {
         let files = self.files.clone();
         tokio::task::spawn_blocking(move || stamps(&files))

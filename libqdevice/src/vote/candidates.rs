@@ -9,7 +9,8 @@ pub(super) type Choice<'a, 'v> = Option<(&'a Partition<'v>, VoteReason)>;
 
 /// The node lists reported by the connected nodes and by the members of the last winning partition.
 ///
-/// A winner's node list is kept after it disconnects, because the node may still be quorate under that list without the server's vote.
+/// A winner's node list is kept after it disconnects, because the node may still be quorate under
+/// that list without the server's vote.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
 pub(super) struct WinnerLists(Vec<Reported>);
 
@@ -23,8 +24,8 @@ struct Reported {
 impl WinnerLists {
     /// Records the winners of a decision and the current node lists of all connected nodes.
     ///
-    /// `active` is the partition that was chosen last. A partition that was chosen while it could not use the vote is only recorded as the
-    /// winner once it becomes quorate.
+    /// `active` is the partition that was chosen last. A partition that was chosen while it could
+    /// not use the vote is only recorded as the winner once it becomes quorate.
     pub(super) fn update(&mut self, finding: &Finding, active: &BTreeSet<NodeId>, view: View<'_>) {
         self.follow_connections(view);
         if let Finding::Partition { nodes, .. } = finding {
@@ -52,7 +53,8 @@ impl WinnerLists {
 
     fn set_winners(&mut self, nodes: &BTreeSet<NodeId>, view: View<'_>) {
         let mut connected = view.members().filter(|(node, _)| nodes.contains(node));
-        // A partition that cannot use the vote does not become quorate, so keep the previous winners.
+        // A partition that cannot use the vote does not become quorate, so keep the previous
+        // winners.
         if connected.all(|(_, member)| member.cannot_use_vote) {
             return;
         }
@@ -63,8 +65,9 @@ impl WinnerLists {
 
     /// Updates the stored node lists from the reports of the connected nodes.
     ///
-    /// A reload of corosync.conf applies to the whole ring, even to members whose daemon is down. When a node reports a new list, the list is
-    /// therefore also stored for the disconnected members of its ring. Otherwise their outdated lists would block the vote. A member is only
+    /// A reload of corosync.conf applies to the whole ring, even to members whose daemon is down.
+    /// When a node reports a new list, the list is therefore also stored for the disconnected
+    /// members of its ring. Otherwise their outdated lists would block the vote. A member is only
     /// updated if it had the same old list and appears in the new list.
     fn copy_reported_lists(&mut self, view: View<'_>) {
         for at in 0..self.0.len() {
@@ -88,10 +91,12 @@ impl WinnerLists {
         }
     }
 
-    /// Selects the winner by calling the algorithm's `choose` function on the partitions that are eligible for the vote.
+    /// Selects the winner by calling the algorithm's `choose` function on the partitions that are
+    /// eligible for the vote.
     ///
-    /// A partition that cannot become quorate is only selected as a last resort. The vote may still be useful there, because an administrator
-    /// can make the partition quorate, for example by cancelling `wait_for_all`.
+    /// A partition that cannot become quorate is only selected as a last resort. The vote may still
+    /// be useful there, because an administrator can make the partition quorate, for example by
+    /// cancelling `wait_for_all`.
     pub(super) fn choose<'v>(
         &self,
         all: &[Partition<'v>],
@@ -125,9 +130,11 @@ impl WinnerLists {
         Some((winner, reason))
     }
 
-    /// Whether nodes outside `partition` may be quorate without the vote, because they are configured with a different node list.
+    /// Whether nodes outside `partition` may be quorate without the vote, because they are
+    /// configured with a different node list.
     ///
-    /// Two kinds of node list are checked: those of the last winning nodes, and those of partitions in which all configured nodes are present.
+    /// Two kinds of node list are checked: those of the last winning nodes, and those of partitions
+    /// in which all configured nodes are present.
     fn has_rival(&self, partition: &Partition<'_>, all: &[Partition<'_>], view: View<'_>) -> bool {
         let is_last_winner_rival = self
             .0
@@ -143,10 +150,11 @@ impl WinnerLists {
 
 /// Whether nodes outside `partition` could form a majority under the node list `list`.
 ///
-/// This requires that `list` differs from the partition's own node list. In addition, more than half of the nodes in `list` must be outside the
-/// partition and possibly configured with `list`.
+/// This requires that `list` differs from the partition's own node list. In addition, more than
+/// half of the nodes in `list` must be outside the partition and possibly configured with `list`.
 ///
-/// Returns `false` if the two lists have no node in common, because they then belong to different clusters that happen to share a name.
+/// Returns `false` if the two lists have no node in common, because they then belong to different
+/// clusters that happen to share a name.
 fn is_rival<'a>(
     list: impl IntoIterator<Item = &'a NodeId, IntoIter: Clone>,
     partition: &Partition<'_>,

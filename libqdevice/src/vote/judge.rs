@@ -6,7 +6,8 @@ use super::{Member, Round, Votes, test_algorithm};
 use crate::base::{Algorithm, NodeId, TieBreaker, Time, Trigger, Vote};
 use std::collections::BTreeSet;
 
-/// Server half of a decision algorithm, for one cluster. It is policy: it asks the guard for every vote.
+/// Server half of a decision algorithm, for one cluster. It is policy: it asks the guard for every
+/// vote.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Judge {
     votes: Votes,
@@ -36,8 +37,8 @@ impl Judge {
         Self { votes, rules }
     }
 
-    /// Decides on the votes after a report. The [subject](super::View::subject) of the view is the node
-    /// that sent the report.
+    /// Decides on the votes after a report. The [subject](super::View::subject) of the view is the
+    /// node that sent the report.
     ///
     /// The caller stores the report afterwards.
     ///
@@ -80,7 +81,8 @@ impl Judge {
         Ok(verdict)
     }
 
-    /// Decides on the votes without a new report, for example after a disconnect. Ignore the reply in the verdict.
+    /// Decides on the votes without a new report, for example after a disconnect. Ignore the reply
+    /// in the verdict.
     pub fn decide(&mut self, access: &mut Access<'_>) -> Verdict {
         let verdict = match &mut self.rules {
             Rules::FfSplit => self.votes.decide_ffsplit(access),
@@ -93,7 +95,8 @@ impl Judge {
         verdict
     }
 
-    /// Makes the ring of a reconnected node the active partition, because the guard has accepted its kept vote.
+    /// Makes the ring of a reconnected node the active partition, because the guard has accepted
+    /// its kept vote.
     ///
     /// Call this before [`judge`](Self::judge), which then replies with an ACK.
     pub fn on_kept_vote(&mut self, node: NodeId, member: &Member) {
@@ -118,7 +121,8 @@ impl Judge {
         }
     }
 
-    /// Forgets a node that has disconnected without the vote. Call [`decide`](Self::decide) after the last disconnect.
+    /// Forgets a node that has disconnected without the vote. Call [`decide`](Self::decide) after
+    /// the last disconnect.
     pub fn forget(&mut self, node: NodeId) {
         if let Rules::LastMan(last_man) = &mut self.rules {
             last_man.forget(&mut self.votes, node);
@@ -127,8 +131,8 @@ impl Judge {
 
     /// Defers decisions until `until` while the ring in which `node` has the vote is split.
     ///
-    /// Call this when the node returns after an outage. It does not prolong a wait that is running, so every wait ends with a
-    /// decision.
+    /// Call this when the node returns after an outage. It does not prolong a wait that is running,
+    /// so every wait ends with a decision.
     pub fn expect_merge(&mut self, now: Time, guard: &Guard, node: NodeId, until: Time) {
         let expected = &mut self.votes.expected_merge;
         // An expired wait stays until its deferred decision is made.
@@ -141,7 +145,8 @@ impl Judge {
         }
     }
 
-    /// Returns when to call [`decide`](Self::decide), because a decision waits for a merge. `None` if none does.
+    /// Returns when to call [`decide`](Self::decide), because a decision waits for a merge. `None`
+    /// if none does.
     pub fn deferred_until(&self) -> Option<Time> {
         self.votes.expected_merge.as_ref()?.deadline()
     }
@@ -152,9 +157,11 @@ impl Judge {
     }
 }
 
-/// Whether a partition has lost or gained its use for the vote in the same ring, and the winner has none.
+/// Whether a partition has lost or gained its use for the vote in the same ring, and the winner has
+/// none.
 ///
-/// A winner that can use the vote keeps it, because a node may report such a gain only for a moment.
+/// A winner that can use the vote keeps it, because a node may report such a gain only for a
+/// moment.
 fn may_find_better_use(access: &Access<'_>) -> bool {
     let view = access.view();
     let winners = access.guard().winner().into_iter();
@@ -165,7 +172,8 @@ fn may_find_better_use(access: &Access<'_>) -> bool {
             .all(|member| member.cannot_use_vote)
 }
 
-/// Whether the node that reports has the vote from an earlier connection, and has got no other vote since.
+/// Whether the node that reports has the vote from an earlier connection, and has got no other vote
+/// since.
 fn has_kept_vote(access: &Access<'_>) -> bool {
     let node = access.view().subject();
     let guard = access.guard();

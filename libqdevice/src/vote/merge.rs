@@ -1,7 +1,8 @@
 //! Deferring the decision while a ring may be about to merge again.
 //!
-//! During a network outage, the nodes form separate rings. When the network returns, their reports reach the server at once, but
-//! corosync needs about two seconds to merge the rings. A decision in that time would stop or fence nodes for no reason.
+//! During a network outage, the nodes form separate rings. When the network returns, their reports
+//! reach the server at once, but corosync needs about two seconds to merge the rings. A decision in
+//! that time would stop or fence nodes for no reason.
 
 use super::guard::Guard;
 use super::{Grant, View};
@@ -38,7 +39,8 @@ impl ExpectedMerge {
         self.until <= now
     }
 
-    /// Whether a later ring has got the vote. The other nodes claim their old quorum until they get a NACK, so that must not wait.
+    /// Whether a later ring has got the vote. The other nodes claim their old quorum until they get
+    /// a NACK, so that must not wait.
     pub(super) fn is_overtaken(&self, guard: &Guard) -> bool {
         let ring = self.grant.ring;
         guard
@@ -53,8 +55,9 @@ impl ExpectedMerge {
 
     /// Decides whether a decision on this view has to wait, and remembers the answer.
     ///
-    /// It waits while the membership of a connected node lacks a node of the ring that may be about to join: one that is
-    /// connected or has returned. Any other node may be dead, so nobody waits for it.
+    /// It waits while the membership of a connected node lacks a node of the ring that may be about
+    /// to join: one that is connected or has returned. Any other node may be dead, so nobody waits
+    /// for it.
     pub(super) fn defers(&mut self, view: View<'_>) -> bool {
         let awaited: Vec<NodeId> = self
             .grant

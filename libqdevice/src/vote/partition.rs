@@ -83,8 +83,8 @@ fn common_nodes<'a>(mut members: impl Iterator<Item = &'a Member>) -> Option<&'a
 
 /// Returns the partitions of a cluster, ordered by their lowest connected member.
 ///
-/// `None` while the connected members of a ring disagree on the ring id or the nodes. So the last report of a dead node keeps
-/// its former ring from being judged until that node is disconnected.
+/// `None` while the connected members of a ring disagree on the ring id or the nodes. So the last
+/// report of a dead node keeps its former ring from being judged until that node is disconnected.
 ///
 /// Skips a node until it has reported a membership that includes it.
 pub fn partitions(view: View<'_>) -> Option<Vec<Partition<'_>>> {
@@ -192,8 +192,8 @@ mod tests {
         assert_eq!(score(&members), 3);
     }
 
-    /// Whether the membership is stable. Compares every pair of nodes in both directions, as the C program does.
-    /// [C: qnetd-algo-ffsplit.c, `qnetd_algo_ffsplit_is_membership_stable`]
+    /// Whether the membership is stable. Compares every pair of nodes in both directions, as the C
+    /// program does. [C: qnetd-algo-ffsplit.c, `qnetd_algo_ffsplit_is_membership_stable`]
     fn settled_pair_by_pair(members: &Members) -> bool {
         members.values().all(|one| {
             one.membership

@@ -2,10 +2,12 @@ use super::guard::{Access, Guard};
 use super::{Grant, Partition};
 use crate::base::{NodeId, Vote};
 
-/// One round of voting in a cluster: sends NACK to the losers first, then ACK to the winners. [C: qnetd-algo-ffsplit.c]
+/// One round of voting in a cluster: sends NACK to the losers first, then ACK to the winners. [C:
+/// qnetd-algo-ffsplit.c]
 ///
-/// The caller chooses the winner, and the guard decides when it may have the vote. While the winner waits for a disconnected node,
-/// the connected nodes that have the vote keep it. If the disconnected node returns, its partition can still win.
+/// The caller chooses the winner, and the guard decides when it may have the vote. While the winner
+/// waits for a disconnected node, the connected nodes that have the vote keep it. If the
+/// disconnected node returns, its partition can still win.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
 pub(super) struct Round {
     /// Losers that have not got their NACK yet, ordered by id.
@@ -23,7 +25,8 @@ impl Round {
 
     /// Like [`start`](Self::start), but skips new nodes until they have reported a membership.
     ///
-    /// A C client treats an earlier vote as a protocol error and disconnects. [C: qdevice-net-msg-received.c]
+    /// A C client treats an earlier vote as a protocol error and disconnects. [C:
+    /// qdevice-net-msg-received.c]
     pub(super) fn start_among_reported(
         &mut self,
         access: &mut Access<'_>,
@@ -83,7 +86,8 @@ impl Round {
         }
     }
 
-    /// Returns the last vote that a node has got. `None` if there is none, or if this round will send a new one.
+    /// Returns the last vote that a node has got. `None` if there is none, or if this round will
+    /// send a new one.
     pub(super) fn last_vote(&self, guard: &Guard, node: NodeId) -> Option<Vote> {
         if guard.awaits_ack(node) || self.losers.contains(&node) {
             None
@@ -213,7 +217,8 @@ mod tests {
         assert_eq!(cluster.last_vote(2), None);
     }
 
-    /// Returns the halves 1, 2 and 3, 4. The first half has the vote, and node 2 is disconnected until 12 s.
+    /// Returns the halves 1, 2 and 3, 4. The first half has the vote, and node 2 is disconnected
+    /// until 12 s.
     fn without_node_2() -> Cluster {
         let first = ring(8, &[1, 2]);
         let mut cluster = Cluster::of(Bench::new(), &[&first, &ring(8, &[3, 4])]);

@@ -1,7 +1,8 @@
 //! The partition that serves keeps the vote.
 //!
-//! The algorithms rank partitions by connected nodes, heuristics and tie-breaker. That decides a split. Afterwards, moving the
-//! vote stops a running service. So a tie, a count of connections or a returning node must not move it.
+//! The algorithms rank partitions by connected nodes, heuristics and tie-breaker. That decides a
+//! split. Afterwards, moving the vote stops a running service. So a tie, a count of connections or
+//! a returning node must not move it.
 
 use super::candidates::Choice;
 use super::guard::Guard;
@@ -21,13 +22,16 @@ pub(super) struct Serving<'s> {
 /// Evidence that a partition serves. Fields are compared from top to bottom.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Standing {
-    /// Whether a connected member is quorate. A node stays so while its new ring waits for the vote, but a rebooted one is not.
+    /// Whether a connected member is quorate. A node stays so while its new ring waits for the
+    /// vote, but a rebooted one is not.
     is_quorate: bool,
     /// Whether a member has lost its connection, and may still cast the vote in this ring.
     ///
-    /// A member that has returned without quorum does not count, although the guard waits for its grant.
+    /// A member that has returned without quorum does not count, although the guard waits for its
+    /// grant.
     has_outstanding_grant: bool,
-    /// Whether a connected member was in the partition that was chosen last, which may still wait for a lease to end.
+    /// Whether a connected member was in the partition that was chosen last, which may still wait
+    /// for a lease to end.
     was_chosen: bool,
 }
 
@@ -46,8 +50,9 @@ impl<'s> Serving<'s> {
 
     /// Lets an algorithm `rank` the partitions that may have the vote.
     ///
-    /// A partition that does not serve competes only if its heuristics are better, or if the algorithm says that it
-    /// `may_displace` the one that does. Right after a split, all parts serve equally.
+    /// A partition that does not serve competes only if its heuristics are better, or if the
+    /// algorithm says that it `may_displace` the one that does. Right after a split, all parts
+    /// serve equally.
     pub(super) fn choose<'a, 'v>(
         self,
         partitions: &[&'a Partition<'v>],
@@ -90,7 +95,8 @@ impl<'s> Serving<'s> {
         }
     }
 
-    /// Whether the average result of the heuristics is better in `other`, whatever the results of disconnected nodes are.
+    /// Whether the average result of the heuristics is better in `other`, whatever the results of
+    /// disconnected nodes are.
     ///
     /// The score of the algorithms cannot tell that, because it also counts connections.
     fn has_better_heuristics(self, other: &Partition<'_>, serving: &Partition<'_>) -> bool {

@@ -8,7 +8,8 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 /// Time of the simulated decision. All votes of disconnected nodes have expired by then.
 const LATER: Time = Time::from_millis(u64::MAX);
 
-/// Heartbeat and last message of every node. They have no effect, because simulated nodes leave with a goodbye.
+/// Heartbeat and last message of every node. They have no effect, because simulated nodes leave
+/// with a goodbye.
 const CONTACT: Contact = Contact {
     heartbeat: Millis(0),
     last_heard: LATER,

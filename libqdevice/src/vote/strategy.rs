@@ -3,7 +3,8 @@ use super::lms::strategy as lms;
 use super::vote_facts::{StrategyFault, VoteFacts, WaitForAll};
 use crate::base::{Algorithm, NodeList, Quorate, Vote};
 
-/// The part of a decision algorithm that runs on the node. It checks the configuration, and decides how to vote after losing the server.
+/// The part of a decision algorithm that runs on the node. It checks the configuration, and decides
+/// how to vote after losing the server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Strategy(Algorithm);
 
@@ -46,8 +47,8 @@ impl Strategy {
 
     /// Returns the vote to cast after losing the server.
     ///
-    /// With 2nodelms the result is NACK, because the server may immediately give the vote to the other node. This differs from the C program,
-    /// which keeps the vote.
+    /// With 2nodelms the result is NACK, because the server may immediately give the vote to the
+    /// other node. This differs from the C program, which keeps the vote.
     pub const fn vote_when_disconnected(self, quorate: Quorate, wait_for_all: WaitForAll) -> Vote {
         match self.0 {
             Algorithm::Test => Vote::NoChange,

@@ -80,7 +80,8 @@ pub enum ReportFault {
 }
 
 impl Verdict {
-    /// Creates the verdict after a round has started. The round pushes the votes, so the reply only tells a winner to wait.
+    /// Creates the verdict after a round has started. The round pushes the votes, so the reply only
+    /// tells a winner to wait.
     pub(super) fn of_round(access: &Access<'_>, finding: Finding) -> Self {
         let guard = access.guard();
         let must_wait = guard.awaits_ack(access.view().subject())

@@ -47,28 +47,33 @@ pub struct Member {
     pub config: Roster,
     /// The node's `totem.config_version`, if it has reported one.
     pub config_version: Option<u64>,
-    /// Ring id from the node's last membership report. Until the first report arrives, this is the ring id from INIT.
+    /// Ring id from the node's last membership report. Until the first report arrives, this is the
+    /// ring id from INIT.
     pub ring: RingId,
     /// Nodes of the ring; empty until reported.
     pub membership: Roster,
     pub about: Diagnostic<AboutNode>,
     /// Latest heuristics result.
     pub heuristics: Heuristics,
-    /// Whether the node has reported that its partition cannot become quorate, even with the vote. Always `false` for a C node.
+    /// Whether the node has reported that its partition cannot become quorate, even with the vote.
+    /// Always `false` for a C node.
     pub cannot_use_vote: bool,
     /// Quorum state that the node last told its applications. `None` until reported.
     pub quorate: Option<Quorate>,
-    /// Time after which the node's next echo request is overdue. This is `None` for C nodes, because they send only one message per heartbeat.
+    /// Time after which the node's next echo request is overdue. This is `None` for C nodes,
+    /// because they send only one message per heartbeat.
     pub silent_after: Option<Time>,
 }
 
-/// Connected nodes of a cluster. The values are boxed to save memory, because a `BTreeMap` allocates space for eleven values at a time.
+/// Connected nodes of a cluster. The values are boxed to save memory, because a `BTreeMap`
+/// allocates space for eleven values at a time.
 pub type Members = BTreeMap<NodeId, Box<Member>>;
 
 /// Connected nodes of a cluster at the time of a decision.
 ///
-/// Each decision is triggered by one node, called the *subject*, which has either sent a report or disconnected. The subject's new report is
-/// kept separate from the stored reports, because the algorithm may still reject it.
+/// Each decision is triggered by one node, called the *subject*, which has either sent a report or
+/// disconnected. The subject's new report is kept separate from the stored reports, because the
+/// algorithm may still reject it.
 /// [C: every loop over clients in qnetd-algo-*.c treats the reporting client separately]
 #[derive(Debug, Clone, Copy)]
 pub struct View<'a> {

@@ -3,7 +3,8 @@
 use crate::base::NodeId;
 use std::collections::BTreeMap;
 
-/// Value of `quorum.wait_for_all`: after losing quorum, wait for all nodes before becoming quorate again.
+/// Value of `quorum.wait_for_all`: after losing quorum, wait for all nodes before becoming quorate
+/// again.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub enum WaitForAll {
     /// Disabled.

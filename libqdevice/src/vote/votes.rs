@@ -9,7 +9,8 @@ use std::collections::BTreeSet;
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(super) struct Votes {
     pub(super) tie_breaker: TieBreaker,
-    /// Nodes of the partition that was chosen last, even if it still waits for the vote. Empty if there is none.
+    /// Nodes of the partition that was chosen last, even if it still waits for the vote. Empty if
+    /// there is none.
     ///
     /// With lms, a disconnected node is removed when it can no longer cast the vote.
     pub(super) active: BTreeSet<NodeId>,

@@ -1,4 +1,5 @@
-//! Announcements, in which the nodes tell each other about their arbiters through corosync or a [`Relay`](super::Relay) message.
+//! Announcements, in which the nodes tell each other about their arbiters through corosync or a
+//! [`Relay`](super::Relay) message.
 
 use crate::base::{Millis, NodeId, ServerIdentity};
 use serde::{Deserialize, Serialize};
@@ -10,9 +11,11 @@ use std::net::Ipv6Addr;
 pub struct Arbiter {
     /// Name in corosync.conf.
     pub host: String,
-    /// The server's identity. If the identity is unknown, any server with this host name is accepted.
+    /// The server's identity. If the identity is unknown, any server with this host name is
+    /// accepted.
     ///
-    /// The identity is unknown until a node has reached the server. Older releases also stored anonymous servers as unknown.
+    /// The identity is unknown until a node has reached the server. Older releases also stored
+    /// anonymous servers as unknown.
     #[serde(default, skip_serializing_if = "ServerIdentity::is_unknown")]
     pub id: ServerIdentity,
 }
@@ -20,19 +23,22 @@ pub struct Arbiter {
 /// The arbiters whose votes the nodes have agreed to use. Each node stores a copy.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
 pub struct Agreement {
-    /// Number of takeovers so far. A takeover replaces the agreement without the consent of the absent nodes.
+    /// Number of takeovers so far. A takeover replaces the agreement without the consent of the
+    /// absent nodes.
     pub take_overs: u64,
     /// Number of steps since the last takeover.
     pub step: u64,
-    /// The agreed sets of arbiters. A node needs grants from a majority of each set to cast the vote. While the arbiters are being changed,
-    /// this contains the old set followed by the new set.
+    /// The agreed sets of arbiters. A node needs grants from a majority of each set to cast the
+    /// vote. While the arbiters are being changed, this contains the old set followed by the new
+    /// set.
     ///
-    /// Empty if there is no agreement, in which case each node uses the arbiters in its own corosync.conf.
+    /// Empty if there is no agreement, in which case each node uses the arbiters in its own
+    /// corosync.conf.
     pub sets: Vec<BTreeSet<Arbiter>>,
     /// Host names of the arbiters that a takeover has replaced.
     ///
-    /// A node that was absent may only be able to learn of the takeover through these old arbiters. The other nodes therefore keep connecting
-    /// to them until every node knows of the takeover.
+    /// A node that was absent may only be able to learn of the takeover through these old arbiters.
+    /// The other nodes therefore keep connecting to them until every node knows of the takeover.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub former: BTreeSet<String>,
 }
@@ -60,25 +66,29 @@ pub struct Announcement {
     /// Whether the node's last attempt to store an agreement has failed.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub cannot_store: bool,
-    /// Whether the node can only become quorate with all other nodes present, even if it has the device's vote or its corosync is restarted.
+    /// Whether the node can only become quorate with all other nodes present, even if it has the
+    /// device's vote or its corosync is restarted.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub waits_for_all: bool,
-    /// The node's cluster name. Empty if the node runs an older release, which does not send the name.
+    /// The node's cluster name. Empty if the node runs an older release, which does not send the
+    /// name.
     #[serde(default)]
     pub cluster: String,
-    /// Random numbers that identify the server processes to which the node is connected. The numbers are only sent while another node may be
-    /// using different servers or a different cluster name.
+    /// Random numbers that identify the server processes to which the node is connected. The
+    /// numbers are only sent while another node may be using different servers or a different
+    /// cluster name.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub runs: BTreeSet<u64>,
-    /// Maps the host name of each configured and connected server to the random number that identifies its process. The numbers are only sent while
-    /// the nodes have not yet agreed on these servers, or while a node is joining.
+    /// Maps the host name of each configured and connected server to the random number that
+    /// identifies its process. The numbers are only sent while the nodes have not yet agreed on
+    /// these servers, or while a node is joining.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub processes: BTreeMap<String, u64>,
     /// Whether the node waits after `join`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_joining: bool,
-    /// Whether `processes` is still incomplete, in which case a joining node must keep waiting. Defaults to `false`, because older releases do
-    /// not send this field.
+    /// Whether `processes` is still incomplete, in which case a joining node must keep waiting.
+    /// Defaults to `false`, because older releases do not send this field.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub lacks_processes: bool,
 }
@@ -91,7 +101,8 @@ impl Arbiter {
 }
 
 impl Agreement {
-    /// Returns the agreement's version number. An agreement with a higher number replaces one with a lower number.
+    /// Returns the agreement's version number. An agreement with a higher number replaces one with
+    /// a lower number.
     pub const fn number(&self) -> (u64, u64) {
         (self.take_overs, self.step)
     }
@@ -135,7 +146,8 @@ impl Announcement {
 
     /// Whether the two nodes reach different servers under the same host name.
     ///
-    /// Servers are compared by the random number that identifies each process, because a cloned server has the same identity as the original.
+    /// Servers are compared by the random number that identifies each process, because a cloned
+    /// server has the same identity as the original.
     pub fn reaches_other_server(&self, other: &Self) -> bool {
         self.processes.iter().any(|(host, process)| {
             let mut of_other = other.processes.iter();
@@ -160,7 +172,8 @@ impl Announcement {
 
 /// Whether two sets have the same arbiters. An unknown identity matches.
 pub fn is_same(first: &BTreeSet<Arbiter>, second: &BTreeSet<Arbiter>) -> bool {
-    // Try plain equality first, because this runs on every event. Otherwise check both directions, as a set may spell one name in two ways.
+    // Try plain equality first, because this runs on every event. Otherwise check both directions,
+    // as a set may spell one name in two ways.
     first == second
         || first.len() == second.len() && includes(first, second) && includes(second, first)
 }
@@ -172,7 +185,8 @@ fn includes(set: &BTreeSet<Arbiter>, part: &BTreeSet<Arbiter>) -> bool {
 
 /// Whether two strings are the same host name or address, ignoring case and a trailing dot.
 ///
-/// Announcements and agreements preserve the original spelling, because older releases compare the strings exactly.
+/// Announcements and agreements preserve the original spelling, because older releases compare the
+/// strings exactly.
 pub fn is_same_host(first: &str, second: &str) -> bool {
     // This runs on every event, so avoid parsing in the common cases.
     if first == second {
@@ -187,7 +201,8 @@ pub fn is_same_host(first: &str, second: &str) -> bool {
     first.eq_ignore_ascii_case(second.trim_end_matches('.'))
 }
 
-/// Maximum length of an encoded announcement, in bytes. The server keeps one announcement per node in memory.
+/// Maximum length of an encoded announcement, in bytes. The server keeps one announcement per node
+/// in memory.
 pub const MAX_TEXT: usize = 4096;
 
 /// Maximum length of a host name in bytes.

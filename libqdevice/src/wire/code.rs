@@ -50,7 +50,8 @@ pub(super) use numbered;
 numbered! {
     /// Statement of a client about its vote.
     ///
-    /// Sent only if client and server both list [`OptType::Lease`](super::OptType::Lease) as supported.
+    /// Sent only if client and server both list [`OptType::Lease`](super::OptType::Lease) as
+    /// supported.
     ///
     /// A client that supports leases withdraws its vote if the server stops replying or the
     /// connection is lost. It does so at most 1.4 heartbeat intervals after it sent the last
@@ -58,17 +59,20 @@ numbered! {
     pub enum LeaseUpdate: u8 {
         /// The client has withdrawn its vote and disconnects. Sent in a set option message.
         Goodbye = 0;
-        /// In a membership list: the client still has the vote for this ring from an earlier connection. In a quorum
-        /// list: it keeps its vote without a server, as long as it is quorate.
+        /// In a membership list: the client still has the vote for this ring from an earlier
+        /// connection. In a quorum list: it keeps its vote without a server, as long as it is
+        /// quorate.
         Kept = 1;
         /// Another server arbitrated the cluster when this client last heard from one. Sent in the
         /// list of configured nodes.
         OtherServer = 2;
         /// This server has arbitrated the cluster before. Sent in the list of configured nodes.
         SameServer = 3;
-        /// All configured nodes use leases, so none of them keeps a vote as long as a C node. Sent in INIT.
+        /// All configured nodes use leases, so none of them keeps a vote as long as a C node. Sent
+        /// in INIT.
         OnAllNodes = 4;
-        /// The client's partition cannot become quorate, even with the vote. Sent in membership and quorum lists.
+        /// The client's partition cannot become quorate, even with the vote. Sent in membership and
+        /// quorum lists.
         CannotUse = 5;
         /// The client's process ends, and its vote may still count. Sent in a set option message.
         Ending = 6;

@@ -4,7 +4,8 @@ use super::tlv::Writer;
 
 /// Heartbeat or the reply to one.
 ///
-/// The reply has the same body as the request, including unknown options, so the body is kept as received.
+/// The reply has the same body as the request, including unknown options, so the body is kept as
+/// received.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Echo {
     seq: Option<u32>,

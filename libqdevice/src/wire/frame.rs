@@ -6,8 +6,8 @@ use super::tlv::HEADER_LEN;
 
 /// Assembles messages from bytes as they arrive.
 ///
-/// Messages of unknown type or over the limit are skipped without being stored. They are reported once
-/// their last byte has arrived, and the next message can be read.
+/// Messages of unknown type or over the limit are skipped without being stored. They are reported
+/// once their last byte has arrived, and the next message can be read.
 ///
 /// An unfinished message needs at most twice the memory of its received bytes, and never more than
 /// the limit.
@@ -125,7 +125,8 @@ impl Deframer {
     }
 }
 
-/// Reads the body of a message. The body has `len` bytes; `stored` contains those that arrived earlier.
+/// Reads the body of a message. The body has `len` bytes; `stored` contains those that arrived
+/// earlier.
 fn take_body(
     msg_type: MsgType,
     len: usize,
@@ -148,8 +149,8 @@ fn take_skipped(left: &mut u64, why: Malformed, unread: &mut &[u8]) -> Option<Ma
     (*left == 0).then_some(why)
 }
 
-/// Decides from the header how to read the body. The type is checked before the length, so that a long
-/// message of unknown type is reported as unknown.
+/// Decides from the header how to read the body. The type is checked before the length, so that a
+/// long message of unknown type is reported as unknown.
 fn read_header(header: [u8; HEADER_LEN], limit: usize) -> Part {
     let [t0, t1, length @ ..] = header;
     let number = u16::from_be_bytes([t0, t1]);

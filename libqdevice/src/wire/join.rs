@@ -1,7 +1,7 @@
 //! Plain messages with which a node asks for a certificate. They have no body.
 //!
-//! They are not a [`MsgType`](super::MsgType), so the lists of supported messages stay as in the C programs. A server
-//! without support replies with [`ServerError`](super::ServerError).
+//! They are not a [`MsgType`](super::MsgType), so the lists of supported messages stay as in the C
+//! programs. A server without support replies with [`ServerError`](super::ServerError).
 
 use crate::base::{hex, unhex};
 use serde::{Deserialize, Serialize};

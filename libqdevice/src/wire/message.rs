@@ -83,7 +83,8 @@ messages! {
     HeuristicsChange(HeuristicsReport) = 16, "Heuristics change";
     /// Server replies with a vote.
     HeuristicsChangeReply(HeuristicsReply) = 17, "Heuristics change reply";
-    /// Client sends a text to the other nodes, or the server passes one on. The C programs do not know this message.
+    /// Client sends a text to the other nodes, or the server passes one on. The C programs do not
+    /// know this message.
     Relay(Relay) = 0x8010, "Relay";
 }
 
@@ -234,7 +235,8 @@ content! {
         pub ring: Option<RingId> = RingId,
         /// Name by which the client knows the server. Sent only by clients that support [`Relay`].
         pub server_name: Option<Vec<u8>> = Text,
-        /// Random number of the client process. The server recognises a returning node by it. Sent with `server_name`.
+        /// Random number of the client process. The server recognises a returning node by it. Sent
+        /// with `server_name`.
         pub run: Option<u64> = ServerRun,
         /// [`LeaseUpdate::OnAllNodes`], if the client knows that.
         pub lease: Option<LeaseUpdate> = Lease,
@@ -285,7 +287,8 @@ content! {
         pub heartbeat: Option<Millis> = HeartbeatInterval,
         /// Whether the active partition keeps the vote in a tie.
         pub keep_active_partition: Option<KeepActivePartition> = KeepActivePartitionTieBreaker,
-        /// Tells the server that the vote is withdrawn for good. Sent only if client and server both support the option.
+        /// Tells the server that the vote is withdrawn for good. Sent only if client and server
+        /// both support the option.
         pub lease: Option<LeaseUpdate> = Lease,
     }
 }
@@ -301,15 +304,17 @@ content! {
         pub ring: Option<RingId> = RingId,
         /// Only in lists of configured nodes.
         pub about: AboutNode = ConfigVersion,
-        /// Whether the partition is quorate; required in quorum lists. A membership list has it for a server that supports leases.
+        /// Whether the partition is quorate; required in quorum lists. A membership list has it for
+        /// a server that supports leases.
         pub quorate: Option<Quorate> = Quorate,
         pub nodes: NodeList = NodeInfo,
         /// Heuristics result; only in membership lists. Not sent if `Undefined`.
         pub heuristics: Heuristics = Heuristics,
-        /// Tells the server about the vote of an earlier connection. Sent only if client and server both support the option.
+        /// Tells the server about the vote of an earlier connection. Sent only if client and server
+        /// both support the option.
         pub lease: Option<LeaseUpdate> = Lease,
-        /// Time that corosync needs for a new ring after it has lost the token. Only in membership and quorum lists, for a
-        /// server that supports leases.
+        /// Time that corosync needs for a new ring after it has lost the token. Only in membership
+        /// and quorum lists, for a server that supports leases.
         pub ring_time: Option<Millis> = RingTime,
     }
 }
@@ -323,7 +328,8 @@ content! {
         pub kind: Option<NodeListKind> = NodeListType,
         pub ring: Option<RingId> = RingId,
         pub vote: Option<Vote> = Vote,
-        /// Time until the ACK, while the server waits for votes from before its start. Only for a client with a lease, which shows it.
+        /// Time until the ACK, while the server waits for votes from before its start. Only for a
+        /// client with a lease, which shows it.
         pub delay: Option<Millis> = Delay,
     }
 }
@@ -332,8 +338,8 @@ content! {
     /// Vote, pushed by the server or in reply to a request.
     #[derive(Copy)]
     pub struct VoteReply {
-        /// Sequence number. A reply has the number of the request. Pushed votes have numbers of their
-        /// own.
+        /// Sequence number. A reply has the number of the request. Pushed votes have numbers of
+        /// their own.
         pub seq: Option<u32> = MsgSeqNumber,
         pub vote: Option<Vote> = Vote,
         pub ring: Option<RingId> = RingId,
@@ -372,15 +378,18 @@ content! {
     pub struct Relay {
         /// Node that sent the text. Only from the server.
         pub node: Option<NodeId> = NodeId,
-        /// Longest heartbeat interval of all nodes in the cluster. Only from clients with a shorter one.
+        /// Longest heartbeat interval of all nodes in the cluster. Only from clients with a shorter
+        /// one.
         pub heartbeat: Option<Millis> = HeartbeatInterval,
-        /// Identity of the server: see [`ServerConfig::identity`](crate::server::ServerConfig::identity). Only in the first
+        /// Identity of the server: see
+        /// [`ServerConfig::identity`](crate::server::ServerConfig::identity). Only in the first
         /// message of the server.
         pub server: Option<u64> = ServerId,
-        /// Whether an administrator wants the nodes to count this server without their absent nodes. Only from the server.
+        /// Whether an administrator wants the nodes to count this server without their absent
+        /// nodes. Only from the server.
         pub take_over: bool = TakeOver,
-        /// Text. If the server sends a node without a text, the node does not support this message. An empty text means that the
-        /// node has disconnected.
+        /// Text. If the server sends a node without a text, the node does not support this message.
+        /// An empty text means that the node has disconnected.
         pub text: Option<Vec<u8>> = Text,
     }
 }
@@ -396,8 +405,8 @@ impl PreInit {
 }
 
 impl Init {
-    /// Creates the request of an ffsplit node with default settings: lowest node id as tie-breaker, heartbeat
-    /// every 8 seconds.
+    /// Creates the request of an ffsplit node with default settings: lowest node id as tie-breaker,
+    /// heartbeat every 8 seconds.
     pub fn ffsplit(seq: u32, node: NodeId, ring: RingId) -> Self {
         Self {
             seq: Some(seq),

@@ -1,9 +1,11 @@
-//! Encoding and decoding of messages. No input causes a panic or an allocation beyond the given limit.
+//! Encoding and decoding of messages. No input causes a panic or an allocation beyond the given
+//! limit.
 //!
 //! [`server`](crate::server) and [`client`](crate::client) define what the messages mean.
 //!
-//! A message has a header (type u16, body length u32) and a body of options (number u16, length u16,
-//! value). All numbers are big endian. `option.rs` lists the options, `message.rs` those of each message.
+//! A message has a header (type u16, body length u32) and a body of options (number u16, length
+//! u16, value). All numbers are big endian. `option.rs` lists the options, `message.rs` those of
+//! each message.
 //!
 //! Decoding does not check for required options. The receiver handles a missing one.
 

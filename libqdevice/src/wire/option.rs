@@ -64,8 +64,8 @@ options! {
 }
 
 impl OptType {
-    /// Returns the options that a program lists as supported. Those that come with [`MsgType::Relay`](super::MsgType::Relay)
-    /// or with leases, and names, are not listed.
+    /// Returns the options that a program lists as supported. Those that come with
+    /// [`MsgType::Relay`](super::MsgType::Relay) or with leases, and names, are not listed.
     pub fn offered() -> impl Iterator<Item = Self> {
         Self::upstream().chain([Self::Lease, Self::ServerId])
     }

@@ -1,6 +1,7 @@
 //! Options of a message: number, length, value. [C: tlv.c]
 //!
-//! The reader returns slices of the message and does not allocate. The writer never exceeds its limit.
+//! The reader returns slices of the message and does not allocate. The writer never exceeds its
+//! limit.
 
 /// Length of a message header in bytes: type (2) and body length (4).
 pub(super) const HEADER_LEN: usize = 6;

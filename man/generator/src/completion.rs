@@ -3,17 +3,20 @@ use clap::Command;
 use clap_complete::{Shell, generate};
 use std::fmt::Write as _;
 
-/// Returns the completion script of a program. The script asks the running server for the names of clusters and nodes.
+/// Returns the completion script of a program. The script asks the running server for the names of
+/// clusters and nodes.
 pub(crate) fn of(shell: Shell, program: &Command) -> String {
     let name = program.get_name();
     let mut bytes = Vec::new();
     generate(shell, &mut hinted(program), name, &mut bytes);
     let mut script = String::from_utf8_lossy(&bytes).into_owned();
     if shell == Shell::Fish {
-        // An option that still lacks its value must not end the completion of the options before a subcommand.
+        // An option that still lacks its value must not end the completion of the options before a
+        // subcommand.
         script = script.replacen(" or return\n", " or return 0\n", 1) + &operands_for_fish(program);
     } else if shell == Shell::Bash {
-        // clap_complete spells a program name with hyphens in two ways, so that its subcommands never match.
+        // clap_complete spells a program name with hyphens in two ways, so that its subcommands
+        // never match.
         script = script.replace(&name.replace('-', "__subcmd__"), &name.replace('-', "__"));
     }
     for (placeholder, kind, list) in LISTS {
@@ -27,8 +30,8 @@ pub(crate) fn of(shell: Shell, program: &Command) -> String {
 
 /// Placeholder, kind of names, and the command that lists them.
 ///
-/// The commands leave out names with special characters, because shells expand completed words. Any client without a
-/// certificate could choose such a name.
+/// The commands leave out names with special characters, because shells expand completed words. Any
+/// client without a certificate could choose such a name.
 const LISTS: [(&str, &str, &str); 2] = [
     (
         CLUSTERS,

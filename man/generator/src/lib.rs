@@ -1,4 +1,5 @@
-//! Generates manual pages and completions from the declared commands and options, and the tables of settings.
+//! Generates manual pages and completions from the declared commands and options, and the tables of
+//! settings.
 //!
 //! ```text
 //! programs    the six programs and the values of their options

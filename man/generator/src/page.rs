@@ -42,10 +42,10 @@ macro_rules! sources {
 
 /// Sources of the pages, with placeholders for generated text.
 ///
-/// - `@SYNOPSIS@`, `@COMMANDS@`, `@OPTIONS@`, `@EXAMPLES@`, `@HEALTH@`, `@CODES@`, `@MEMBERS@`, `@QNETD SETTINGS@` and
-///   `@QDEVICE SETTINGS@` are replaced by generated text.
-/// - `@-c@` or `@--json@` after `@OPTIONS@`, and `@certs renew@` after `@COMMANDS@`, add the lines below them to the
-///   description of that option or command.
+/// - `@SYNOPSIS@`, `@COMMANDS@`, `@OPTIONS@`, `@EXAMPLES@`, `@HEALTH@`, `@CODES@`, `@MEMBERS@`,
+///   `@QNETD SETTINGS@` and `@QDEVICE SETTINGS@` are replaced by generated text.
+/// - `@-c@` or `@--json@` after `@OPTIONS@`, and `@certs renew@` after `@COMMANDS@`, add the lines
+///   below them to the description of that option or command.
 /// - `@END@` ends these additions.
 const SOURCES: &[(&str, &str)] = sources![
     "corosync-qnetd.8",

@@ -8,7 +8,8 @@ pub const CLUSTERS: &str = "@CLUSTERS@";
 /// Placeholder for the node names that the running server knows.
 pub(crate) const NODES: &str = "@NODES@";
 
-/// Returns the options of the six programs, as the programs declare them. [`front_ends`] has the subcommands.
+/// Returns the options of the six programs, as the programs declare them. [`front_ends`] has the
+/// subcommands.
 #[must_use]
 pub fn programs() -> Vec<Command> {
     vec![
@@ -51,7 +52,8 @@ pub fn subcommands(command: &Command) -> Vec<(String, &Command)> {
     all
 }
 
-/// Returns everything that a shell can complete: the subcommands and the options, with hints for their values.
+/// Returns everything that a shell can complete: the subcommands and the options, with hints for
+/// their values.
 pub(crate) fn hinted(program: &Command) -> Command {
     let name = program.get_name().to_owned();
     let options = program.clone().mut_args(|option| hint(&name, option));
@@ -81,7 +83,8 @@ fn hinted_subcommands(program: &str, command: Command) -> Command {
     })
 }
 
-/// Returns the placeholder for the names that an argument of a subcommand takes. Only the server knows them.
+/// Returns the placeholder for the names that an argument of a subcommand takes. Only the server
+/// knows them.
 pub(crate) fn names_of(program: &str, option: &Arg) -> Option<&'static str> {
     if !program.contains("qnetd") {
         return None;

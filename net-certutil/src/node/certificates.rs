@@ -68,7 +68,8 @@ pub fn read_token(argument: &str) -> Result<JoinToken> {
     crate::node::token_input::token_of(OsStr::new(argument)).map_err(node_error)
 }
 
-/// Asks the server of a token about its cluster. `None` if the token does not work, which the enrolment reports.
+/// Asks the server of a token about its cluster. `None` if the token does not work, which the
+/// enrolment reports.
 pub fn terms_of(token: &JoinToken, cluster: Option<&str>) -> Option<Terms> {
     joining(token, cluster).ok()?.terms().ok()
 }
@@ -94,7 +95,8 @@ impl NodeCertificates {
         })
     }
 
-    /// Finds out whether the node needs the token. `cluster` is `None` if the node belongs to no cluster yet.
+    /// Finds out whether the node needs the token. `cluster` is `None` if the node belongs to no
+    /// cluster yet.
     pub fn enrolment(&self, token: &JoinToken, cluster: Option<&str>) -> Enrolment {
         if accepted_cluster(&self.dir, token, cluster).is_some() {
             return Enrolment::Accepted;
@@ -107,7 +109,8 @@ impl NodeCertificates {
         }
     }
 
-    /// Fails if [`enrol`](Self::enrol) would, as far as the server, the token and the directory are concerned. Does not use the token up.
+    /// Fails if [`enrol`](Self::enrol) would, as far as the server, the token and the directory are
+    /// concerned. Does not use the token up.
     pub fn check_token(&self, token: &JoinToken, cluster: Option<&str>) -> Result<()> {
         if has_other_ca(&self.dir, token) {
             check_replaceable(&self.dir).map_err(node_error)?;
@@ -126,7 +129,8 @@ impl NodeCertificates {
         Ok(remarks)
     }
 
-    /// Connects to a server as the daemon would with this value of `tls`, but does not join the cluster.
+    /// Connects to a server as the daemon would with this value of `tls`, but does not join the
+    /// cluster.
     pub fn check_server(
         &self,
         host: &str,
@@ -151,7 +155,8 @@ impl NodeCertificates {
         }
     }
 
-    /// Returns the random number of the server process at an address. It shows whether two addresses lead to one server.
+    /// Returns the random number of the server process at an address. It shows whether two
+    /// addresses lead to one server.
     ///
     /// The C program has no such number.
     pub fn process_of_server(
@@ -164,9 +169,11 @@ impl NodeCertificates {
         Ok(probe::process(&target, self.connector().ok().as_ref())?)
     }
 
-    /// Returns whether the node of `config` is connected to the C server at an address, which then rejects it a second time.
+    /// Returns whether the node of `config` is connected to the C server at an address, which then
+    /// rejects it a second time.
     ///
-    /// Any other server admits the node for a moment. Ours may end an older connection for that, so ask only a C server.
+    /// Any other server admits the node for a moment. Ours may end an older connection for that, so
+    /// ask only a C server.
     pub fn has_node(&self, host: &str, config: &ClientConfig) -> Result<bool, ServerFault> {
         let target = Target::new(host, config.port, config.cluster_name.clone());
         // The server compares the rules before the node id.

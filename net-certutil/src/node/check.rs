@@ -1,4 +1,5 @@
-//! `--check` of a node: the part of the doctor's diagnosis that concerns the certificates and the TLS handshake.
+//! `--check` of a node: the part of the doctor's diagnosis that concerns the certificates and the
+//! TLS handshake.
 
 use crate::node::daemon::{connector, server_name};
 use crate::node::probe::{self, Outcome, Target, probe};
@@ -82,7 +83,8 @@ pub(crate) fn check_with(
     findings.append_at_most(of_connections, Severity::Error);
 }
 
-/// Fix for all that is not a certificate. Only the doctor knows whether a server may be started, or a file be loaded.
+/// Fix for all that is not a certificate. Only the doctor knows whether a server may be started, or
+/// a file be loaded.
 const DOCTOR: &str = "corosync-qdevice-tool doctor";
 
 /// Whether the servers demand a certificate of this node.

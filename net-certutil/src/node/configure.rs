@@ -1,6 +1,7 @@
 //! `--configure`: adds the quorum device to `corosync.conf`.
 //!
-//! `corosync-qdevice-tool` makes the change, with the procedure and the guards of its command `join`.
+//! `corosync-qdevice-tool` makes the change, with the procedure and the guards of its command
+//! `join`.
 
 use crate::node::check::NodeConf;
 use crate::node::daemon::{danger_of_other_database, identity, server_name};
@@ -109,7 +110,8 @@ pub(crate) struct Change {
 impl Change {
     /// Prepares the device for a server, or another server for the existing device.
     ///
-    /// With a token, the dry run also learns from the server which nodes it serves under the name of this cluster.
+    /// With a token, the dry run also learns from the server which nodes it serves under the name
+    /// of this cluster.
     pub(crate) fn prepare(
         env: &mut Env<'_>,
         hosts: &str,
@@ -189,7 +191,8 @@ impl Change {
         Ok(())
     }
 
-    /// Prints the change of the shared file. A new section would cost a present device its other settings.
+    /// Prints the change of the shared file. A new section would cost a present device its other
+    /// settings.
     fn print_for_proxmox(&self, env: &mut Env<'_>) {
         if self.has_device {
             let hosts: Vec<String> = self
@@ -211,13 +214,15 @@ impl Change {
         for line in device_section(&self.hosts, self.port) {
             env.print(format_args!("  {line}"));
         }
-        // A running sbd does not notice that the key is deleted, and would reset the node that survives.
+        // A running sbd does not notice that the key is deleted, and would reset the node that
+        // survives.
         let two_node = "set quorum.two_node to 0";
         print_conflicts(env, "Change these settings too", &self.conflicts, two_node);
         env.print(next_steps(&self.conflicts));
     }
 
-    /// Whether all nodes of a Proxmox cluster share the file. Proxmox has its own procedure to change it.
+    /// Whether all nodes of a Proxmox cluster share the file. Proxmox has its own procedure to
+    /// change it.
     fn is_shared(&self, env: &Env<'_>) -> bool {
         !self.file.starts_with(&env.etc)
     }
@@ -257,7 +262,8 @@ impl Change {
     }
 }
 
-/// Runs a command with the token on its standard input. Every user could read it in the command line.
+/// Runs a command with the token on its standard input. Every user could read it in the command
+/// line.
 fn output_of(command: &mut Command, token: Option<&JoinToken>) -> io::Result<Output> {
     let mut child = command
         .stdin(Stdio::piped())

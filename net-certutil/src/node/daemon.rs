@@ -30,7 +30,8 @@ pub(crate) fn connector(identity: &Identity) -> Result<Connector, CertError> {
     Connector::new(own, &identity.anchors, &server_name())
 }
 
-/// Warns if the daemon does not read the database in `dir`, with which this program has tested the arbiter.
+/// Warns if the daemon does not read the database in `dir`, with which this program has tested the
+/// arbiter.
 pub(crate) fn danger_of_other_database(dir: &Path) -> Option<String> {
     let used = settings().net_nss_db_dir;
     let real = |dir: &Path| dir.canonicalize().unwrap_or_else(|_| dir.to_owned());
@@ -43,7 +44,8 @@ pub(crate) fn danger_of_other_database(dir: &Path) -> Option<String> {
     })
 }
 
-/// Whether the daemon keeps its vote without an arbiter while a node is down. A server with another CA ends that vote.
+/// Whether the daemon keeps its vote without an arbiter while a node is down. A server with another
+/// CA ends that vote.
 pub(crate) fn has_kept_vote() -> bool {
     let report = Source::at(&socket()).read::<DeviceReport>(&QdeviceJson::Status.line());
     report.is_ok_and(|report| {

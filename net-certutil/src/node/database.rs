@@ -36,7 +36,8 @@ pub(crate) fn init(env: &mut Env<'_>, file: &Path, existing: Existing) -> Result
     created
 }
 
-/// Fails if a new database would take the place of a directory that other programs use. The usual directory is ours alone.
+/// Fails if a new database would take the place of a directory that other programs use. The usual
+/// directory is ours alone.
 pub(super) fn check_replaceable(dir: &Path) -> Result<(), Failure> {
     let Some(name) = other_file(dir).filter(|_| !dir.ends_with("qdevice/net/nssdb")) else {
         return Ok(());
@@ -147,7 +148,8 @@ pub(crate) fn import_bundle(env: &mut Env<'_>, file: &Path) -> Result<(), Failur
     let bundle = read_as(file, Bundle::parse).map_err(Failure::with_exit(18))?;
     let database = Database::open(&dir, Access::Read)?;
     issuers(&database, &bundle.certificate)?;
-    // As in NSS, certificates of the same subject share a nickname. So the daemon finds the new one.
+    // As in NSS, certificates of the same subject share a nickname. So the daemon finds the new
+    // one.
     let subject = shown_name(bundle.certificate.subject_name());
     let mut stored = database.certificates()?.into_iter();
     let earlier = stored.find(|one| shown_name(one.certificate.subject_name()) == subject);

@@ -137,7 +137,8 @@ impl Joining {
         })
     }
 
-    /// Gets a certificate, checks that the server accepts it, and stores it. Returns the name of the cluster.
+    /// Gets a certificate, checks that the server accepts it, and stores it. Returns the name of
+    /// the cluster.
     pub(crate) fn run(&self, env: &mut Env<'_>) -> Result<String, Failure> {
         let identity = self.retry(async || self.enrol().await)?;
         self.check_accepted(&identity)?;
@@ -197,7 +198,8 @@ impl Joining {
         .exiting_with(3)
     }
 
-    /// Proves the token to its server. Returns the connection, the server's CA and its statements about the token.
+    /// Proves the token to its server. Returns the connection, the server's CA and its statements
+    /// about the token.
     async fn begin(&self) -> Result<(Link, X509, Greeting), Attempt> {
         let mut stream = self.connect().await?;
         self.ask(&mut stream).await?;

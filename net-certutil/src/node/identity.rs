@@ -62,7 +62,8 @@ impl NewIdentity {
         if is_configured && is_renamed {
             return self.replace(env, &dir);
         }
-        // A node uses the certificate that starts last. The server backdates a new one, and cannot always read the old one.
+        // A node uses the certificate that starts last. The server backdates a new one, and cannot
+        // always read the old one.
         let is_hidden = newest(&dir, CLUSTER_NICKNAME)
             .is_ok_and(|old| old.not_before() > self.own.certificate.not_before());
         if trusts_server && !is_renamed && is_hidden {

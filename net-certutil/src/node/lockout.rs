@@ -1,6 +1,7 @@
 //! Warns if a change of the database locks a working node out.
 //!
-//! The daemon keeps its connection, so the administrator would otherwise notice that only at the next failure.
+//! The daemon keeps its connection, so the administrator would otherwise notice that only at the
+//! next failure.
 
 use crate::node::check::NodeConf;
 use crate::node::daemon::identity;
@@ -8,7 +9,8 @@ use crate::shared::env::Env;
 use crate::shared::failure::Failure;
 use libqdevice::certs::Side;
 
-/// Makes a change of the database. Warns if an arbiter of the node has accepted it before, and none does now.
+/// Makes a change of the database. Warns if an arbiter of the node has accepted it before, and none
+/// does now.
 pub(crate) fn watch(
     env: &mut Env<'_>,
     change: impl FnOnce(&mut Env<'_>) -> Result<(), Failure>,
@@ -27,7 +29,8 @@ pub(crate) fn watch(
 fn accepting_arbiter(env: &Env<'_>) -> Option<String> {
     let dir = env.database(Side::Node);
     let identity = identity(&dir).ok()?;
-    // Cluster tools change a database that has no certificate yet, and must not wait for an arbiter then.
+    // Cluster tools change a database that has no certificate yet, and must not wait for an arbiter
+    // then.
     identity.own.as_ref().ok()?;
     let conf =
         NodeConf::loaded().or_else(|| NodeConf::read(&env.etc.join("corosync.conf")).ok())?;

@@ -1,6 +1,7 @@
 //! `corosync-qdevice-net-certutil`: the certificates of a node.
 //!
-//! `corosync-qdevice-tool` uses [`certificates`]. That module must not use [`join`] or [`configure`], which start the tool.
+//! `corosync-qdevice-tool` uses [`certificates`]. That module must not use [`join`] or
+//! [`configure`], which start the tool.
 
 pub(crate) mod certificates;
 pub(crate) mod check;

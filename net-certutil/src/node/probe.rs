@@ -1,7 +1,8 @@
 //! Connects to the server like a node, but without joining the cluster.
 //!
-//! It never reports a membership, so it gets no vote. The test of the certificates sends an echo request in place of INIT.
-//! If the server accepts our certificate and cluster name, it replies with an error, because INIT is missing.
+//! It never reports a membership, so it gets no vote. The test of the certificates sends an echo
+//! request in place of INIT. If the server accepts our certificate and cluster name, it replies
+//! with an error, because INIT is missing.
 //! Otherwise it closes the connection.
 
 use crate::shared::join_link::run_to_end;
@@ -103,7 +104,8 @@ pub(crate) fn process(
     Ok(reply_to(init, target, connector)?.and_then(|reply| reply.run))
 }
 
-/// Sends an INIT, and disconnects after the reply. `None` if the server replies with another message.
+/// Sends an INIT, and disconnects after the reply. `None` if the server replies with another
+/// message.
 pub(crate) fn reply_to(
     init: Init,
     target: &Target,
@@ -224,7 +226,8 @@ async fn check_accepted(framed: &mut Link) -> Result<(), Error> {
 }
 
 fn queue(framed: &mut Link, message: &Message) {
-    // Encoding fails only if the cluster name is too long for a node. The missing reply is then reported.
+    // Encoding fails only if the cluster name is too long for a node. The missing reply is then
+    // reported.
     if let Ok(frame) = message.encode(MAX_MESSAGE_SIZE) {
         framed.queue(frame);
     }

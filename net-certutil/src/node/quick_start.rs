@@ -214,7 +214,8 @@ enum Output {
 }
 
 impl Remote {
-    /// Creates the commands for remote shell and copy. Each may have arguments, such as `ssh -p 22`.
+    /// Creates the commands for remote shell and copy. Each may have arguments, such as
+    /// `ssh -p 22`.
     fn new(shell: &OsStr, copy: &OsStr) -> Result<Self, Failure> {
         let shell = words(shell);
         let copy = words(copy);

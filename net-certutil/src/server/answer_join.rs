@@ -79,7 +79,8 @@ fn serve(database: &Path) -> Result<JoinResult, String> {
             Err(Refusal::Token(fault)) => (Signed::Refused(fault), Err(fault_text(fault))),
             Err(Refusal::Other(text)) => (Signed::Failed(text.clone()), Err(text)),
         };
-        // The certificate exists, also if the node does not receive it. The node can repeat its request.
+        // The certificate exists, also if the node does not receive it. The node can repeat its
+        // request.
         let _ = link.send(&reply).await;
         link.close().await;
         result
@@ -186,7 +187,8 @@ fn sign(database: &Path, id: [u8; 8], node: &str, asked: &SignMe) -> Result<X509
     Ok(joined.issue(existing_authority(database)?, &request, node)?)
 }
 
-/// Creates the TLS context. Unlike in other connections, the server also sends the CA's certificate.
+/// Creates the TLS context. Unlike in other connections, the server also sends the CA's
+/// certificate.
 fn context(database: &Path) -> Result<SslContext, CertError> {
     let identity = Identity::load(database, SERVER_NICKNAME, Side::Server, Utc::now())?;
     let own = identity.own?;

@@ -90,7 +90,8 @@ fn decompress(bytes: Vec<u8>) -> Result<Vec<u8>, Failure> {
     }
 }
 
-/// Fails for an archive that somebody has made of the directory of the database, or of one above it.
+/// Fails for an archive that somebody has made of the directory of the database, or of one above
+/// it.
 fn check_is_backup(files: &Files) -> Result<(), Failure> {
     let is_database = |path: &&PathBuf| path.ends_with("cert9.db") || path.ends_with("cert8.db");
     let dirs: Vec<&Path> = files
@@ -98,7 +99,8 @@ fn check_is_backup(files: &Files) -> Result<(), Failure> {
         .filter(is_database)
         .filter_map(|path| path.parent())
         .collect();
-    // An archive of /etc/corosync may also have the database of a node, or older ones of the server.
+    // An archive of /etc/corosync may also have the database of a node, or older ones of the
+    // server.
     let of_server = dirs.iter().find(|dir| dir.ends_with("qnetd/nssdb"));
     match of_server.or(dirs.first()) {
         Some(dir) if !dir.as_os_str().is_empty() => Err(Failure::from(Problem::by_hand(
@@ -128,7 +130,8 @@ pub(crate) fn write(files: &Files) -> io::Result<Vec<u8>> {
     archive.into_inner()
 }
 
-/// Returns the files of an archive that was read from `source`. Fails if it is incomplete, damaged or of another version.
+/// Returns the files of an archive that was read from `source`. Fails if it is incomplete, damaged
+/// or of another version.
 fn read(source: &Path, archive: &[u8]) -> Result<Files, Failure> {
     let files = regular_files(archive).ok_or_else(incomplete)?;
     let content = |name: &str| files.get(Path::new(name)).map_or(&[][..], Vec::as_slice);

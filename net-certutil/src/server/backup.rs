@@ -100,7 +100,8 @@ pub struct Moved {
 }
 
 impl Moved {
-    /// Says how to finish the move, or to undo it. `restore_command` restores the file whose name follows it.
+    /// Says how to finish the move, or to undo it. `restore_command` restores the file whose name
+    /// follows it.
     pub fn next_steps(&self, file: &Path, restore_command: &str) -> String {
         let (file, argument) = if file == Path::new("-") {
             ("the archive".to_owned(), "- <FILE".to_owned())
@@ -181,7 +182,8 @@ fn check_outside(dir: &Path, file: &Path) -> Result<(), Failure> {
 /// Stops the server permanently and writes its identity to a file.
 ///
 /// Disables the database before it writes the file. So there are never two servers that can start,
-/// even if this program is killed. Stops the server as late as possible, so that a failure leaves it running.
+/// even if this program is killed. Stops the server as late as possible, so that a failure leaves
+/// it running.
 pub(super) fn relocate(dir: &Path, file: &Path, out: &mut dyn Write) -> Result<Moved, Failure> {
     let disabled = disabled(dir);
     let failed = |error: io::Error| CertError::file(dir, error);
@@ -236,7 +238,8 @@ pub(super) fn relocate(dir: &Path, file: &Path, out: &mut dyn Write) -> Result<M
     Err(Failure::failed(format!("{state}\n{cause}")).exiting_with(failure.exit()))
 }
 
-/// Packs the files of a locked database directory into an archive. Fails if `--restore` would refuse it.
+/// Packs the files of a locked database directory into an archive. Fails if `--restore` would
+/// refuse it.
 fn pack(locked: &LockedDir) -> Result<Vec<u8>, Failure> {
     locked.roll_back()?;
     let dir = locked.dir();
@@ -341,7 +344,8 @@ impl Stopped {
     }
 }
 
-/// Connects to the running server. Returns `None` if it does not run, or if this user may not stop it.
+/// Connects to the running server. Returns `None` if it does not run, or if this user may not stop
+/// it.
 fn find_server() -> Result<Option<UnixStream>, Failure> {
     let settings = QnetdSettings::default();
     let Ok(server) = ipc_client::connect(Path::new(&settings.local_socket_file)) else {
@@ -391,7 +395,8 @@ fn write_new(file: &Path, out: &mut dyn Write, bytes: &[u8]) -> Result<(), Failu
     let temporary = write_temporary(file, bytes)?;
     let renamed = durable::rename_to_new(&temporary, file);
     if renamed.is_err() {
-        // If only the sync has failed, the file has its new name. A move must not leave it beside a server that can start.
+        // If only the sync has failed, the file has its new name. A move must not leave it beside a
+        // server that can start.
         let _ = fs::remove_file(if temporary.exists() { &temporary } else { file });
     }
     Ok(renamed.map_err(failed)?)

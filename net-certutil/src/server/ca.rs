@@ -112,7 +112,8 @@ pub(crate) fn sign(
     Ok(())
 }
 
-/// Loads the first CA that has a private key: one with the usual nickname, or else an issuer of the server's certificate.
+/// Loads the first CA that has a private key: one with the usual nickname, or else an issuer of the
+/// server's certificate.
 pub(crate) fn existing_authority(dir: &Path) -> Result<Authority, CertError> {
     let mut candidates = Database::open(dir, Access::Read)?.certificates()?;
     candidates.retain(|stored| stored.nickname == AUTHORITY_NICKNAME);
@@ -174,7 +175,8 @@ impl<'a> SignedFile<'a> {
         read_as(&self.path(), parse_certificate)
     }
 
-    /// Stores a certificate that another server of this CA has signed. The later one becomes the latest.
+    /// Stores a certificate that another server of this CA has signed. The later one becomes the
+    /// latest.
     pub(super) fn add(&self, certificate: &X509Ref) -> Result<(), Failure> {
         match self.read() {
             Ok(latest) if latest.not_before() >= certificate.not_before() => {

@@ -1,6 +1,7 @@
 //! The certificates of a server, as `corosync-qnetd-tool` manages them.
 //!
-//! The long options of `corosync-qnetd-certutil` call the same procedures, and print their results in other words.
+//! The long options of `corosync-qnetd-certutil` call the same procedures, and print their results
+//! in other words.
 
 use crate::server::archive::Backup;
 use crate::server::backup::{self, Moved};
@@ -27,7 +28,8 @@ use tool_common::answer::Source;
 
 /// The certificate database of a server. It need not exist.
 ///
-/// Each method `check_…` fails where its procedure would, as far as that can be known without a change.
+/// Each method `check_…` fails where its procedure would, as far as that can be known without a
+/// change.
 #[derive(Debug, Clone)]
 pub struct ServerCertificates {
     dir: PathBuf,
@@ -63,7 +65,8 @@ impl ServerCertificates {
         Findings::collect(Side::Server, &self.dir, check::check)
     }
 
-    /// Makes the checks of `--check`, except that of the certificates of the clusters, whose time grows with their number.
+    /// Makes the checks of `--check`, except that of the certificates of the clusters, whose time
+    /// grows with their number.
     pub fn check_own_files(&self) -> Vec<Finding> {
         Findings::collect(Side::Server, &self.dir, |env, findings| {
             check::check_server(env, findings);
@@ -134,12 +137,14 @@ impl ServerCertificates {
         revocation::revoke(&self.dir, revocation).map_err(error)
     }
 
-    /// Fails if a node that the revocation names is connected to `daemon` with a certificate that the database lacks.
+    /// Fails if a node that the revocation names is connected to `daemon` with a certificate that
+    /// the database lacks.
     pub fn check_connected(&self, revocation: &Revocation, daemon: Source<'_>) -> Result<()> {
         revocation::check_connected(&self.dir, revocation, daemon).map_err(error)
     }
 
-    /// Warns if the revocation of one node would also lock out others that are connected to `daemon`.
+    /// Warns if the revocation of one node would also lock out others that are connected to
+    /// `daemon`.
     pub fn danger_to_other_nodes(
         &self,
         revocation: &Revocation,
@@ -181,7 +186,8 @@ impl ServerCertificates {
         backup::relocate(&self.dir, file, &mut io::sink()).map_err(error)
     }
 
-    /// Reads a backup, and checks it for [`restore`](Self::restore). The server may still run. `-` stands for the standard input.
+    /// Reads a backup, and checks it for [`restore`](Self::restore). The server may still run. `-`
+    /// stands for the standard input.
     pub fn check_restore(&self, file: &Path) -> Result<Backup> {
         let backup = Backup::read(file).map_err(error)?;
         restore::check(&self.dir, &backup).map_err(error)?;

@@ -41,7 +41,8 @@ impl Daemon {
         Source::at(&self.socket)
     }
 
-    /// Returns where the server of the database in `dir` listens. That is the default if this daemon cannot be that server.
+    /// Returns where the server of the database in `dir` listens. That is the default if this
+    /// daemon cannot be that server.
     pub(super) fn listener_for(&self, dir: &Path) -> Listener {
         match Listener::of(&self.options) {
             Ok(listener) if self.uses(dir) => listener,
@@ -61,7 +62,8 @@ pub(super) fn control(action: &str) -> String {
     Supervisor::find().command(action, NAME)
 }
 
-/// Fails if an operation would report success, although it has missed the database of the daemon or locks its nodes out.
+/// Fails if an operation would report success, although it has missed the database of the daemon or
+/// locks its nodes out.
 pub(crate) fn check_database(env: &Env<'_>, operation: &ServerOperation) -> Result<(), Failure> {
     if matches!(operation, ServerOperation::Init(_)) {
         let daemon = Daemon::find();
@@ -103,7 +105,8 @@ pub(crate) fn check_database(env: &Env<'_>, operation: &ServerOperation) -> Resu
     Err(Problem::by_hand(reason, format!("use --database {}", shell_word(&used))).into())
 }
 
-/// Fails if the running server has nodes of a CA whose files are missing. With a new CA, it would reject them at their next start.
+/// Fails if the running server has nodes of a CA whose files are missing. With a new CA, it would
+/// reject them at their next start.
 pub(super) fn check_no_certified_nodes(daemon: Source<'_>) -> Result<(), Failure> {
     // Without a running server of this release, nothing is known of the connections.
     let Ok(list) = daemon.ask::<ClusterList>(&QnetdJson::List(None)) else {

@@ -1,8 +1,9 @@
 //! Moves the server's database out of its directory, and into it.
 //!
-//! One rename of the directory does that atomically. But a container cannot rename a volume, or a directory of its image.
-//! A directory with files of other programs must stay too. The files then move one by one. A directory is a database only
-//! while it has the file with the certificates, so that file leaves first and arrives last.
+//! One rename of the directory does that atomically. But a container cannot rename a volume, or a
+//! directory of its image. A directory with files of other programs must stay too. The files then
+//! move one by one. A directory is a database only while it has the file with the certificates, so
+//! that file leaves first and arrives last.
 
 use crate::server::joined::JoinedDir;
 use crate::shared::files::{Owner, beside, names_in};
@@ -44,8 +45,9 @@ pub(super) fn server_dir(dir: &Path) -> &Path {
 
 /// Returns the owner of new files in the database in `dir`.
 ///
-/// As with the C script, that is the owner of the directory above. But if root owns that one and another user or group has
-/// got the database, the server runs as that user, and must be able to read the new files.
+/// As with the C script, that is the owner of the directory above. But if root owns that one and
+/// another user or group has got the database, the server runs as that user, and must be able to
+/// read the new files.
 pub(super) fn owner_of(dir: &Path) -> Owner {
     // A user counts more than a group.
     let given = |path: &Path| {
@@ -70,7 +72,8 @@ pub(super) fn is_ours(name: &str, prefix: &str) -> bool {
     name.starts_with(prefix) && (is_certificate || FILES.contains(&name))
 }
 
-/// Returns a path for another database on the same file system as `dir`: beside it, or inside a mount point.
+/// Returns a path for another database on the same file system as `dir`: beside it, or inside a
+/// mount point.
 pub(super) fn spare(dir: &Path, suffix: &str) -> PathBuf {
     let path = beside(dir, suffix);
     match path.file_name() {
@@ -133,7 +136,8 @@ pub(super) fn put_in(from: &Path, dir: &Path) -> io::Result<()> {
     fs::remove_dir(from)
 }
 
-/// Moves an entry to another directory. Never replaces a file, which could hold the only copy of a key.
+/// Moves an entry to another directory. Never replaces a file, which could hold the only copy of a
+/// key.
 fn move_entry(name: &str, from: &Path, to: &Path) -> io::Result<()> {
     let target = to.join(name);
     if target.symlink_metadata().is_ok() {
@@ -143,7 +147,8 @@ fn move_entry(name: &str, from: &Path, to: &Path) -> io::Result<()> {
     durable::rename(&from.join(name), &target)
 }
 
-/// Returns the names that belong to the database in `dir`, first those of the files with the certificates.
+/// Returns the names that belong to the database in `dir`, first those of the files with the
+/// certificates.
 ///
 /// A volume may have other files, which stay where they are.
 fn entries(dir: &Path) -> io::Result<Vec<String>> {

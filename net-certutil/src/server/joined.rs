@@ -1,6 +1,7 @@
 //! Certificates issued to single nodes, by a token or in a bundle.
 //!
-//! They are files in the directory `joined` beside the server's database. Each starts with the name of its node.
+//! They are files in the directory `joined` beside the server's database. Each starts with the name
+//! of its node.
 
 use crate::server::ca::after_certificates_of;
 use crate::shared::failure::Failure;

@@ -1,4 +1,5 @@
-//! The long options that `corosync-qnetd-tool` has as commands too. Each calls its procedure and prints the result.
+//! The long options that `corosync-qnetd-tool` has as commands too. Each calls its procedure and
+//! prints the result.
 
 use crate::server::archive::Backup;
 use crate::server::backup::{self, secrecy_warning};
@@ -23,7 +24,8 @@ pub(crate) enum Purpose {
     Renew,
 }
 
-/// Creates a token and prints the command for the nodes: to join, or with `--renew`, to get new certificates.
+/// Creates a token and prints the command for the nodes: to join, or with `--renew`, to get new
+/// certificates.
 pub(crate) fn token(
     env: &mut Env<'_>,
     request: &TokenRequest,
@@ -154,7 +156,8 @@ pub(crate) fn relocate(env: &mut Env<'_>, file: &Path) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Fails if the archive would go to a terminal, which changes its bytes. `docker exec -t` has one, also before a `>`.
+/// Fails if the archive would go to a terminal, which changes its bytes. `docker exec -t` has one,
+/// also before a `>`.
 fn check_output(file: &Path) -> Result<(), Failure> {
     if file == Path::new("-") && io::stdout().is_terminal() {
         let reason =
@@ -176,7 +179,8 @@ pub(crate) fn restore(env: &mut Env<'_>, file: &Path) -> Result<(), Failure> {
             if let Some(old) = old {
                 let old = old.display();
                 env.print(format_args!("The previous database was moved to {old}"));
-                // Only a signed certificate leaves a trace, and only on the machine that has signed it.
+                // Only a signed certificate leaves a trace, and only on the machine that has signed
+                // it.
                 env.print_error(
                     "Warning: that database uses a different CA. If nodes still use it, they will lose their vote when the \
                      arbiter starts. In that case, put it back first",

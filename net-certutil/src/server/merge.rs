@@ -1,7 +1,7 @@
 //! Adds to a server's database what a backup of the same CA has in addition.
 //!
-//! Either may be the newer one, or each may have news, as two arbiters of one cluster do. So nothing is removed, and a
-//! certificate that either has revoked is revoked afterwards.
+//! Either may be the newer one, or each may have news, as two arbiters of one cluster do. So
+//! nothing is removed, and a certificate that either has revoked is revoked afterwards.
 
 use crate::server::ca::SignedFile;
 use crate::server::database_dir::owner_of;
@@ -61,7 +61,8 @@ impl fmt::Display for Merged {
     }
 }
 
-/// Merges the unpacked backup in `backup` into a database. The revocations come first, in case this is interrupted.
+/// Merges the unpacked backup in `backup` into a database. The revocations come first, in case this
+/// is interrupted.
 pub(super) fn merge(backup: &Path, database: &LockedDir) -> Result<Merged, Failure> {
     let revoked = read_deny_list(backup)?;
     let mut valid = from_files(database.dir(), Utc::now())?;

@@ -130,7 +130,8 @@ pub(crate) fn server(env: &mut Env<'_>, days: Option<Days>) -> Result<(), Failur
 
 /// Gives the server a new certificate for its key. Returns the date on which that expires.
 ///
-/// If the key is missing or too weak, the server also gets a new key. The nodes need no change, because the CA stays.
+/// If the key is missing or too weak, the server also gets a new key. The nodes need no change,
+/// because the CA stays.
 pub(super) fn renew_server(dir: &Path, days: Option<Days>) -> Result<String, CertError> {
     Database::existing_files(dir)?;
     let locked = lock(dir)?;
@@ -164,7 +165,8 @@ pub(super) fn renew_server(dir: &Path, days: Option<Days>) -> Result<String, Cer
     Ok(date(Description::of(&certificate)?.end))
 }
 
-/// Whether the database has the key of a certificate, and the system's crypto policy accepts the certificate.
+/// Whether the database has the key of a certificate, and the system's crypto policy accepts the
+/// certificate.
 fn is_usable(dir: &Path, certificate: &X509) -> Result<bool, CertError> {
     let key = Database::open(dir, Access::Read)?.private_key_of(certificate)?;
     Ok(key.is_some() && policy_fault(certificate).is_none())

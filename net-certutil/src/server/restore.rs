@@ -23,11 +23,13 @@ use std::path::{Component, Path, PathBuf};
 pub enum Restored {
     /// The server had the CA of the backup already.
     Merged(Merged),
-    /// The server has the database of the backup. `old` is the new place of an unused one that it had.
+    /// The server has the database of the backup. `old` is the new place of an unused one that it
+    /// had.
     Replaced { old: Option<PathBuf> },
 }
 
-/// Fails if [`restore`] would refuse a backup. Unpacks it into a temporary directory that only this user can enter.
+/// Fails if [`restore`] would refuse a backup. Unpacks it into a temporary directory that only this
+/// user can enter.
 pub(super) fn check(dir: &Path, backup: &Backup) -> Result<(), Failure> {
     let failed = |error: io::Error| CertError::file(std::env::temp_dir(), error);
     let temporary = tempfile::tempdir().map_err(failed)?;
@@ -54,7 +56,8 @@ pub(super) fn restore(dir: &Path, backup: &Backup) -> Result<Restored, Failure> 
 fn keep_identity(new: &Path, locked: &LockedDir) -> Result<Merged, Failure> {
     let merged = merge(new, locked);
     remove(new)?;
-    // Another machine may have given votes under this identity. The server ignores state that is older than its database.
+    // Another machine may have given votes under this identity. The server ignores state that is
+    // older than its database.
     let touched = File::open(locked.dir())
         .and_then(|dir| dir.set_modified(Utc::now().into()))
         .and_then(|()| durable::sync_dir(locked.dir()));
@@ -81,7 +84,8 @@ enum Present {
     Replaceable,
 }
 
-/// Compares the unpacked backup in `new` with the database in `dir`. Fails if clusters use another identity there.
+/// Compares the unpacked backup in `new` with the database in `dir`. Fails if clusters use another
+/// identity there.
 fn compare_identity(new: &Path, dir: &Path) -> Result<Present, Failure> {
     let Some([certificates, _]) = Database::files(dir) else {
         return Ok(Present::Replaceable);
@@ -145,7 +149,8 @@ fn same_authority(one: &Path, other: &Path) -> bool {
     matches!((der(one), der(other)), (Ok(one), Ok(other)) if one == other)
 }
 
-/// Fails if the server has already signed certificates. `certificates` names the file without which `dir` is not a database.
+/// Fails if the server has already signed certificates. `certificates` names the file without which
+/// `dir` is not a database.
 fn must_be_unused(dir: &Path, certificates: &str) -> Result<(), Failure> {
     let signed = from_files(dir, Utc::now())?;
     let mut clusters: Vec<String> = signed

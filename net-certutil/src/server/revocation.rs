@@ -87,7 +87,8 @@ impl Revoked {
             .collect()
     }
 
-    /// Warns of certificates that still admit nodes to the cluster. `command` revokes the cluster whose name follows it.
+    /// Warns of certificates that still admit nodes to the cluster. `command` revokes the cluster
+    /// whose name follows it.
     pub fn warnings(&self, command: &str) -> Vec<String> {
         let warning = |(name, cluster): &(String, String)| {
             let reason = format!(
@@ -155,7 +156,8 @@ pub(super) fn revoke(dir: &Path, revocation: &Revocation) -> Result<Revoked, Fai
     Ok(revoked)
 }
 
-/// Fails if a node that a revocation names is connected with a certificate of which the database has no record.
+/// Fails if a node that a revocation names is connected with a certificate of which the database
+/// has no record.
 pub(super) fn check_connected(
     dir: &Path,
     revocation: &Revocation,
@@ -200,7 +202,8 @@ pub(super) fn check_connected(
     Err(Problem::by_hand(reason, fix).into())
 }
 
-/// Warns if other nodes are connected with a certificate of the node that a revocation names, as after a copy of its key.
+/// Warns if other nodes are connected with a certificate of the node that a revocation names, as
+/// after a copy of its key.
 pub(super) fn danger_to_other_nodes(
     dir: &Path,
     revocation: &Revocation,
@@ -376,7 +379,8 @@ fn select_by_name(
     Ok(selected.collect::<Result<_, _>>()?)
 }
 
-/// Returns the names of valid certificates that admit to `cluster` although they have its name in another case.
+/// Returns the names of valid certificates that admit to `cluster` although they have its name in
+/// another case.
 ///
 /// They are not revoked with it, because they may belong to another cluster.
 fn other_spellings<'a>(cluster: &str, entries: &'a [Entry]) -> BTreeSet<&'a String> {

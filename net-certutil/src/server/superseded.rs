@@ -1,4 +1,5 @@
-//! Finds expiring certificates that need no warning, because their nodes have obtained new ones with a token.
+//! Finds expiring certificates that need no warning, because their nodes have obtained new ones
+//! with a token.
 
 use crate::server::daemon::Daemon;
 use crate::shared::inventory::{Entry, Status};
@@ -17,7 +18,8 @@ pub(crate) fn listing(dir: &Path) -> Result<Listing, CertError> {
     Ok(listing)
 }
 
-/// Marks the expiring certificates that are revoked or superseded. A shared one is superseded once every node has its own.
+/// Marks the expiring certificates that are revoked or superseded. A shared one is superseded once
+/// every node has its own.
 pub(super) fn mark(dir: &Path, entries: &mut [Entry]) {
     // Another check reports a list that cannot be read.
     let denied = read_deny_list(dir).ok();

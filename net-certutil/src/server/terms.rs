@@ -42,7 +42,8 @@ fn report(cluster: &str) -> Option<ClusterReport> {
     list.clusters.into_iter().next()
 }
 
-/// Whether corosync runs on this machine as a node of the cluster. A former node may still have the file.
+/// Whether corosync runs on this machine as a node of the cluster. A former node may still have the
+/// file.
 fn is_node_of(cluster: &str) -> bool {
     let Ok(bytes) = corosync_conf::read(Path::new("/etc/corosync/corosync.conf")) else {
         return false;

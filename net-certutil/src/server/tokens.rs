@@ -128,7 +128,8 @@ pub(super) fn issue(
     Ok(issued)
 }
 
-/// Fails if the daemon cannot read the tokens. Only the owner of their file can, because they are secret.
+/// Fails if the daemon cannot read the tokens. Only the owner of their file can, because they are
+/// secret.
 fn check_readable(dir: &Path, daemon_user: Option<u32>) -> Result<(), Failure> {
     let Some(user) = daemon_user.filter(|user| *user != 0) else {
         return Ok(());
@@ -173,7 +174,8 @@ pub(super) fn is_enrolled(dir: &Path, cluster: &str) -> Result<bool, Failure> {
     Ok(nodes_of(dir, &cluster_name(cluster.as_ref())?)?.is_some())
 }
 
-/// Returns the nodes that have joined a cluster. `None` if the server has signed no certificate for it.
+/// Returns the nodes that have joined a cluster. `None` if the server has signed no certificate for
+/// it.
 fn nodes_of(dir: &Path, name: &CertifiedName) -> Result<Option<Vec<String>>, CertError> {
     let mut known = from_files(dir, Utc::now())?;
     known.retain(|entry| entry.clusters == [name.as_str()]);

@@ -122,7 +122,8 @@ pub(crate) fn check_policy(
     }
 }
 
-/// Returns a sentence if the system's crypto policy refuses the key or the signature of a certificate.
+/// Returns a sentence if the system's crypto policy refuses the key or the signature of a
+/// certificate.
 pub(crate) fn policy_fault(certificate: &X509) -> Option<String> {
     let mut context = SslContextBuilder::new(SslMethod::tls()).ok()?;
     let refused = context.set_certificate(certificate).err()?;

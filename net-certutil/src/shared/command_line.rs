@@ -52,7 +52,8 @@ impl Options {
         self.value(&[name]).map(|it| parse(it, parser)).transpose()
     }
 
-    /// Returns the file of `-c`. As in the original scripts, a missing one has an empty name and cannot be opened.
+    /// Returns the file of `-c`. As in the original scripts, a missing one has an empty name and
+    /// cannot be opened.
     pub(crate) fn file(&self) -> PathBuf {
         self.value(&["-c"]).unwrap_or_default().into()
     }
@@ -145,7 +146,8 @@ fn is(given: &Given, name: &str) -> bool {
     given.long.as_deref() == Some(name)
 }
 
-/// Rejects a second operation, unless the original scripts define it or the first one changes nothing.
+/// Rejects a second operation, unless the original scripts define it or the first one changes
+/// nothing.
 fn check_single(last: &Given, others: &[&Given]) -> Result<(), Failure> {
     let joins = is(last, "join") || others.iter().any(|other| is(other, "join"));
     let is_part =

@@ -35,7 +35,8 @@ impl<'a> Env<'a> {
         }
     }
 
-    /// Runs an operation on the database in `dir`. Returns its result, and the lines that it has printed.
+    /// Runs an operation on the database in `dir`. Returns its result, and the lines that it has
+    /// printed.
     pub(crate) fn capture<T>(
         side: Side,
         dir: &Path,

@@ -27,7 +27,8 @@ pub(crate) fn must_exist(file: &Path) -> Result<(), Failure> {
     }
 }
 
-/// Opens a file or directory to change its owner. `kind` is `OFlags::DIRECTORY` if it must be a directory.
+/// Opens a file or directory to change its owner. `kind` is `OFlags::DIRECTORY` if it must be a
+/// directory.
 ///
 /// Fails if the path is a link, because the user of the daemon could have created it.
 pub(crate) fn open_unlinked(path: &Path, kind: OFlags) -> io::Result<File> {

@@ -109,7 +109,8 @@ impl Entry {
         format!("\"{}\"", self.clusters.join("\", \""))
     }
 
-    /// Returns a warning about the dates. `None` if the certificate is valid and does not expire soon.
+    /// Returns a warning about the dates. `None` if the certificate is valid and does not expire
+    /// soon.
     pub(crate) fn date_warning(&self) -> Option<String> {
         let Status::ByDate(phase) = self.status else {
             return None;

@@ -28,7 +28,8 @@ pub(crate) enum Welcome {
         proof: String,
         /// Cluster of the token.
         cluster: String,
-        /// Whether only a node that repeats its request gets a certificate. Earlier releases do not send it.
+        /// Whether only a node that repeats its request gets a certificate. Earlier releases do not
+        /// send it.
         #[serde(default)]
         is_used_up: bool,
         /// Earlier releases do not send it.
@@ -39,7 +40,8 @@ pub(crate) enum Welcome {
     Refused(TokenFault),
 }
 
-/// Facts about the cluster of a token that only its server knows. A node needs them before it changes anything.
+/// Facts about the cluster of a token that only its server knows. A node needs them before it
+/// changes anything.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Terms {

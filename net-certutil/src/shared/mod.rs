@@ -1,4 +1,5 @@
-//! Code of both programs: command line, files, lists of certificates, and the messages between them.
+//! Code of both programs: command line, files, lists of certificates, and the messages between
+//! them.
 
 pub(crate) mod check;
 pub(crate) mod command_line;

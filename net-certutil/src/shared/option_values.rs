@@ -25,7 +25,8 @@ impl Existing {
     }
 }
 
-/// Fails if the value of an option is invalid, even if a later option replaces it or the operation does not use it.
+/// Fails if the value of an option is invalid, even if a later option replaces it or the operation
+/// does not use it.
 pub(super) fn check_value(Given { long, value, .. }: &Given) -> Result<(), Failure> {
     match long.as_deref() {
         Some("key-type") => parse(value, key_kind).map(drop),

@@ -1,4 +1,5 @@
-//! Recognizes a directory that has more than a database. Renaming it would take those files away from their programs.
+//! Recognizes a directory that has more than a database. Renaming it would take those files away
+//! from their programs.
 
 use crate::shared::inventory::JOINED;
 use std::fs;

@@ -1,11 +1,13 @@
-//! Refuses command lines that would change more, or something else, than the administrator can have meant.
+//! Refuses command lines that would change more, or something else, than the administrator can have
+//! meant.
 
 use crate::shared::failure::Failure;
 use crate::shared::options::declared;
 use clap::Command;
 use libqdevice::io::options::Given;
 
-/// Checks the options of an operation that changes something. The operations of the C scripts keep their rules.
+/// Checks the options of an operation that changes something. The operations of the C scripts keep
+/// their rules.
 pub(super) fn check_slips(
     program: &Command,
     operation: &Given,
@@ -17,7 +19,8 @@ pub(super) fn check_slips(
         let value = option.value.to_string_lossy();
         let is_one_of = |names: &[&str]| names.contains(&name.as_str());
         let slip = if takes_value(program, option) && value.trim().is_empty() {
-            // As from a shell variable that is not set. Without its value, an option would select everything.
+            // As from a shell variable that is not set. Without its value, an option would select
+            // everything.
             format!("The value of {name} is empty")
         } else if is_one_of(&FILE_OPTIONS) && value.len() > 1 && value.starts_with('-') {
             format!(

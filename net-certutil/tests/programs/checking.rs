@@ -85,7 +85,8 @@ fn repair_node(host: &Host) {
     panic!("{:?}", check_beside(host, &server, "req"));
 }
 
-/// Replaces the node's certificate with one that is valid for `days` from `begin`. The key stays the same.
+/// Replaces the node's certificate with one that is valid for `days` from `begin`. The key stays
+/// the same.
 fn set_validity(host: &Host, begin: DateTime<Utc>, days: u64) {
     let dir = host.path("qnetd/nssdb");
     let database = Database::open(&dir, Access::Read).unwrap();

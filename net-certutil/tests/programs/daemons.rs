@@ -31,7 +31,8 @@ corosync-qdevice-tool -sv
 corosync-qnetd-tool -lv
 ";
 
-/// Shell script that makes the node reload its certificates twice: on SIGHUP, and after the database has changed.
+/// Shell script that makes the node reload its certificates twice: on SIGHUP, and after the
+/// database has changed.
 const RELOAD: &str = r"
 loaded() { [ $(grep -c 'Certificates reloaded' /etc/corosync/log) = $1 ]; }
 kill -HUP $qdevice
@@ -42,7 +43,8 @@ corosync-qdevice-tool -s | grep -q Connected$ || exit 3
 $TOOL --security
 ";
 
-/// Shell script that revokes by name while the node is connected with an unknown certificate, and then follows the advice.
+/// Shell script that revokes by name while the node is connected with an unknown certificate, and
+/// then follows the advice.
 const REVOKE: &str = r#"
 fails() { said=$("$@" 2>&1) && exit 5; echo "$said" | grep 'locks out n1$' || { echo "$said"; exit 4; }; }
 fails $TOOL certs revoke c --node n1 --yes

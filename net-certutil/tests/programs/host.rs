@@ -109,7 +109,8 @@ impl Host {
         Self(scratch)
     }
 
-    /// Like [`Host::new`], but the directory `volume` is mounted on the server's database, as in some containers.
+    /// Like [`Host::new`], but the directory `volume` is mounted on the server's database, as in
+    /// some containers.
     pub(crate) fn with_volume() -> Option<Self> {
         let host = Self::new()?;
         for dir in ["volume", "qnetd/nssdb"] {
@@ -128,7 +129,8 @@ impl Host {
         self.0.join(below)
     }
 
-    /// Creates a command that runs on this host. Our programs create P-256 keys unless `args` has a key type.
+    /// Creates a command that runs on this host. Our programs create P-256 keys unless `args` has a
+    /// key type.
     pub(crate) fn command(&self, program: &str, args: &[&str]) -> Command {
         let mut command = Command::new("unshare");
         command
@@ -176,7 +178,8 @@ impl Host {
 
     /// Creates the CA and the certificate of the server. `key_type` applies to our programs.
     ///
-    /// RSA keys take long to generate. So all hosts share one CA of the scripts, and one of ours with `rsa2048`.
+    /// RSA keys take long to generate. So all hosts share one CA of the scripts, and one of ours
+    /// with `rsa2048`.
     fn init_server(&self, programs: Programs, key_type: &str) {
         const ARCHIVE: &str = "/etc/corosync/ca.tar";
         // Archives in memory, because a static directory would never be removed.

@@ -41,7 +41,8 @@ fn verify_databases(host: &Host) {
     assert!(subject.contains("Subject: \"CN=c\""), "{subject}");
 }
 
-/// Tests that NSS and OpenSSL accept our certificates for everything for which they accept those of the scripts.
+/// Tests that NSS and OpenSSL accept our certificates for everything for which they accept those of
+/// the scripts.
 #[test]
 fn certificates_have_every_use_of_c() {
     let Some(theirs) = Host::with_scripts() else {
@@ -57,7 +58,8 @@ fn certificates_have_every_use_of_c() {
     }
 }
 
-/// Returns certificates with the usages of certutil and the purposes of openssl for which they are valid.
+/// Returns certificates with the usages of certutil and the purposes of openssl for which they are
+/// valid.
 fn accepted_uses(host: &Host) -> BTreeSet<String> {
     let script = r#"
         cd /run

@@ -1,4 +1,5 @@
-//! Kills operations at random moments. The database must stay intact, and the next run must succeed.
+//! Kills operations at random moments. The database must stay intact, and the next run must
+//! succeed.
 //!
 //! `CERTUTIL_KILLS=50 cargo test --test programs killed` kills each operation 50 times.
 
@@ -54,8 +55,8 @@ impl Operation {
         let spans = spans(self, &self.start.clone_host());
         for round in 0..kills() {
             let mark = round % MARKS;
-            // Retry if a run ends before it is killed. On a busy machine a late mark may always be noticed too late, so
-            // after 10 attempts any moment will do.
+            // Retry if a run ends before it is killed. On a busy machine a late mark may always be
+            // noticed too late, so after 10 attempts any moment will do.
             let host = (0..100).find_map(|attempt| {
                 let host = self.start.clone_host();
                 let mark = if attempt < 10 { mark } else { 0 };
@@ -213,7 +214,8 @@ fn assert_repeatable(operation: &Operation, host: &Host) {
     assert_eq!(result.exit, Some(0), "{result:?}");
     let is_done = ["Already revoked", "already enrolled", "already has"];
     if is_done.iter().any(|text| result.out.contains(text)) {
-        // The killed run had already published its file. This run removes no staging directory either.
+        // The killed run had already published its file. This run removes no staging directory
+        // either.
         return assert_intact(operation, host);
     }
     let left = operation.dir(host).join(Staging::NAME);
@@ -308,7 +310,8 @@ fn killed_token_and_restore_can_be_repeated() {
     fs::copy(host.path("arbiter.tar"), restored.path("arbiter.tar")).unwrap();
     let token = ["--token", "--add", "-n", "c", "--host", "h"];
     let restore = ["--restore", "/etc/corosync/arbiter.tar"];
-    // The first mark of a token is the directory of its file, the second that of the server's state.
+    // The first mark of a token is the directory of its file, the second that of the server's
+    // state.
     for (start, args, marks) in [
         (unused, &token[..], ["joined", "../../lib/corosync-qnetd"]),
         (

@@ -146,8 +146,8 @@ fn joining_nodes_do_not_delay_votes() {
     });
     let times = format!("{median} ms, at most {longest} ms (before: {quiet}, {quiet_longest})");
     println!("a vote took {times}");
-    // All processes share the processors of this machine, so only the release check, which runs this test alone, checks the times.
-    // A heartbeat is at least 2 s.
+    // All processes share the processors of this machine, so only the release check, which runs
+    // this test alone, checks the times. A heartbeat is at least 2 s.
     if std::env::var_os("BENCHMARK").is_some() {
         assert!(
             median <= quiet + 20 && longest < quiet_longest + 1000,

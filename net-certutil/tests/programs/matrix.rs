@@ -1,4 +1,5 @@
-//! Runs all four pairings of our daemons and the C daemons on the databases in `tests/data/certificates.txt`.
+//! Runs all four pairings of our daemons and the C daemons on the databases in
+//! `tests/data/certificates.txt`.
 
 use crate::daemons::CONF;
 use crate::host::Host;

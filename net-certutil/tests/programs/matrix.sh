@@ -1,6 +1,7 @@
 #!/bin/bash
-# Creates the databases for one line of tests/data/certificates.txt with NSS's certutil, and runs the four pairings on them.
-# It must run in namespaces of its own. Arguments: the directory of our programs, and the commands of the line.
+# Creates the databases for one line of tests/data/certificates.txt with NSS's certutil, and runs
+# the four pairings on them. It must run in namespaces of its own. Arguments: the directory of our
+# programs, and the commands of the line.
 # shellcheck disable=SC2119,SC2120 # The lines of the table pass the arguments.
 set -eu
 ours=$1
@@ -23,7 +24,8 @@ printf '\x30\x00' >no
 CA='--extGeneric 2.5.29.19:critical:yes' LAST_CA='--extGeneric 2.5.29.19:critical:last' NO_CA='--extGeneric 2.5.29.19:critical:no' \
     UNKNOWN='--extGeneric 1.2.3.4:critical:no' EC='-k ec -q nistp256'
 
-# Creates a key and a certificate in the arbiter's database. Arguments: nickname, subject, and options of certutil.
+# Creates a key and a certificate in the arbiter's database. Arguments: nickname, subject, and
+# options of certutil.
 issue() {
     local nickname=$1 subject=$2 by=(-c "$issuer")
     shift 2
@@ -34,7 +36,8 @@ issue() {
     certutil -L -d "$format:$S" -n "$nickname" -a >"$nickname.crt"
 }
 
-# The steps of a setup. Each runs the earlier ones that the line has left out, and passes its arguments to certutil.
+# The steps of a setup. Each runs the earlier ones that the line has left out, and passes its
+# arguments to certutil.
 ca() {
     root=$issuer
     issue "$root" 'CN=QNet CA' -x -t CT,, "$@"
@@ -110,7 +113,8 @@ rejoin() {
     stop $server
 }
 
-# Renews the arbiter's certificate. The new one must start later than the old one, and the dates count whole seconds.
+# Renews the arbiter's certificate. The new one must start later than the old one, and the dates
+# count whole seconds.
 renew() {
     sleep 1
     "$ours/corosync-qnetd-certutil" --renew | grep "valid until $(($(date +%Y) + 9))\|valid until $(($(date +%Y) + 10))"
@@ -155,7 +159,8 @@ diagnose() {
     done
 }
 
-# Prints + if the node gets its vote over TLS, otherwise -, and then the logs. Arguments: the versions of node and arbiter.
+# Prints + if the node gets its vote over TLS, otherwise -, and then the logs. Arguments: the
+# versions of node and arbiter.
 pairing() {
     local qdevice=corosync-qdevice qnetd=corosync-qnetd
     [ "$1" = c ] || qdevice=$ours/$qdevice

@@ -386,7 +386,8 @@ fn database_stays_with_its_group() {
     assert_owner_stays(":4711", "-gid");
 }
 
-/// Gives a database to `owner`, and checks with this test of `find` that all new files get the id 4711.
+/// Gives a database to `owner`, and checks with this test of `find` that all new files get the
+/// id 4711.
 fn assert_owner_stays(owner: &str, test: &str) {
     let (Some(other), Some(host)) = (Host::new(), Host::new()) else {
         return;

@@ -26,7 +26,8 @@ pub(crate) fn follow(host: &Host, message: &str) {
     }
 }
 
-/// Runs a command like an administrator: fills in the names and copies the named files to the working directory.
+/// Runs a command like an administrator: fills in the names and copies the named files to the
+/// working directory.
 #[track_caller]
 fn run_as_printed(host: &Host, command: &str) -> String {
     let command = command

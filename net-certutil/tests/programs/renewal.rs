@@ -59,7 +59,8 @@ fn new_key_keeps_old_certificate_in_use() {
     assert!(used.unwrap().contains("RSA, 2048 bits"), "{listed}");
 }
 
-/// A node uses the certificate that starts last. Each one that a token gives starts at least a second after the one before.
+/// A node uses the certificate that starts last. Each one that a token gives starts at least a
+/// second after the one before.
 #[test]
 fn new_certificate_starts_after_joined_ones() {
     let Some(enrolled) = enrolled() else {
@@ -129,7 +130,8 @@ fn warning_ends_when_all_nodes_have_renewed() {
     }
 }
 
-/// After a downgrade, a node uses the shell scripts again. They must import the renewed certificate too.
+/// After a downgrade, a node uses the shell scripts again. They must import the renewed certificate
+/// too.
 #[test]
 fn scripts_import_renewed_certificate() {
     let Some(enrolled) = Host::with_scripts() else {

@@ -1,4 +1,5 @@
-//! `--restore` of what administrators bring: a newer backup of the same CA, a compressed one, and a plain archive.
+//! `--restore` of what administrators bring: a newer backup of the same CA, a compressed one, and a
+//! plain archive.
 
 use crate::arbiter::{Arbiter, join, pause_for};
 use crate::host::{AUTHORITY, Host, OURS, REQUEST};

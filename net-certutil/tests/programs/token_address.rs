@@ -1,4 +1,5 @@
-//! The address in a token, and the warnings about it. Each script runs in a network namespace of its own.
+//! The address in a token, and the warnings about it. Each script runs in a network namespace of
+//! its own.
 
 use crate::host::{Host, OURS};
 use test_support::servers::ours;

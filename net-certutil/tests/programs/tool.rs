@@ -1,4 +1,5 @@
-//! The commands of `corosync-qnetd-tool` that share their procedures with `corosync-qnetd-certutil`.
+//! The commands of `corosync-qnetd-tool` that share their procedures with
+//! `corosync-qnetd-certutil`.
 
 use crate::arbiter::{Arbiter, join};
 use crate::host::{Host, OURS, RunResult};

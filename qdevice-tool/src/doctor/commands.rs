@@ -85,7 +85,8 @@ pub(crate) fn check(
 
 /// Whether a command was still running when the time limit of the last run ended.
 fn is_endless(name: &str, run: &HeuristicsRun, plan: &HeuristicsPlan) -> bool {
-    // The last run had one of these limits. A command also remains unfinished when another one fails.
+    // The last run had one of these limits. A command also remains unfinished when another one
+    // fails.
     let limit = u64::from(plan.timeout.min(plan.sync_timeout).0);
     let mut commands = run.commands.iter();
     commands.any(|command| {

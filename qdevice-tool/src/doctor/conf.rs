@@ -13,7 +13,8 @@ pub(crate) enum Edit {
     EachNode,
     /// Proxmox keeps one file for all nodes, and makes corosync load it.
     Proxmox,
-    /// corosync does not run here, so it cannot load the change. On Proxmox, the shared file is then read-only.
+    /// corosync does not run here, so it cannot load the change. On Proxmox, the shared file is
+    /// then read-only.
     BeforeStart,
 }
 

@@ -63,7 +63,8 @@ pub(super) fn check_absent_nodes(situation: &Situation) -> Vec<Finding> {
         .collect()
 }
 
-/// Finds members with different versions. corosync compares them only when a node joins, and then ends the older one.
+/// Finds members with different versions. corosync compares them only when a node joins, and then
+/// ends the older one.
 pub(super) fn check_members(situation: &Situation) -> Option<Finding> {
     let mut versions = situation.machine.last_versions.clone();
     let members = situation.members();
@@ -84,7 +85,8 @@ pub(super) fn check_members(situation: &Situation) -> Option<Finding> {
     })
 }
 
-/// Finds strangers at the arbiter. They may be quorate by their own node list, so the arbiter may withhold the vote after a failure.
+/// Finds strangers at the arbiter. They may be quorate by their own node list, so the arbiter may
+/// withhold the vote after a failure.
 pub(super) fn check_node_lists(situation: &Situation) -> Option<Finding> {
     let mut others = situation.report()?.other_node_list.clone();
     let members = situation.members();

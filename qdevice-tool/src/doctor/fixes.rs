@@ -1,4 +1,5 @@
-//! Lets the planner and the judge of the commands review each fix that runs one of them, or takes one of their steps.
+//! Lets the planner and the judge of the commands review each fix that runs one of them, or takes
+//! one of their steps.
 
 use crate::refusal::{refusal, refusal_of};
 use crate::setup::{dry_run, join_needs_arbiters, obstacle};
@@ -8,12 +9,14 @@ use libqdevice::report::Code;
 use libqdevice::report::checks::Finding;
 use libqdevice::report::fix::{Fix, Place, Step};
 
-/// The fix that loads a device or starts its daemon for the first time. The single steps would have no guards.
+/// The fix that loads a device or starts its daemon for the first time. The single steps would have
+/// no guards.
 pub(super) const JOIN: Step = Step::Join(Place::Here);
 
 pub(super) const START_DAEMON: Step = Step::Run("systemctl start corosync-qdevice", Place::Here);
 
-/// Replaces a fix whose command would refuse, or would do harm that a preparation avoids. Names the other dangers.
+/// Replaces a fix whose command would refuse, or would do harm that a preparation avoids. Names the
+/// other dangers.
 ///
 /// `unreachable` has a finding for each arbiter that a test connection has not reached.
 pub(super) fn review(site: &Site, unreachable: &[Finding], finding: &mut Finding) {
@@ -128,9 +131,11 @@ fn preparation_for(
     Some(refusal.fix)
 }
 
-/// Whether `join` may withhold a vote that the cluster has had, and needs. Only the administrator knows.
+/// Whether `join` may withhold a vote that the cluster has had, and needs. Only the administrator
+/// knows.
 ///
-/// The C daemon stores nothing, and our daemon forgets its arbiters when a reload removes the device.
+/// The C daemon stores nothing, and our daemon forgets its arbiters when a reload removes the
+/// device.
 fn may_have_had_device(node: Node<'_>) -> bool {
     let (daemon, Some(corosync)) = (&node.site.daemon, node.corosync) else {
         return false;
@@ -139,7 +144,8 @@ fn may_have_had_device(node: Node<'_>) -> bool {
     node.lacks_first_wait() && (daemon.has_voted || may_need_vote && !node.absent().is_empty())
 }
 
-/// Leaves the steps that bring a new device into use to the next diagnosis, which proposes `join`. Keeps `two_node` beside sbd.
+/// Leaves the steps that bring a new device into use to the next diagnosis, which proposes `join`.
+/// Keeps `two_node` beside sbd.
 fn with_safe_steps(node: Node<'_>, fix: Fix) -> Fix {
     let is_unloaded =
         node.conf.text.has_device() && node.corosync.is_some_and(|it| !it.has_device());
@@ -161,7 +167,8 @@ fn with_safe_steps(node: Node<'_>, fix: Fix) -> Fix {
     fix.with_steps(steps)
 }
 
-/// Returns the fix, or postpones it if its reload or restart would end the quorum, or let sbd reset the nodes.
+/// Returns the fix, or postpones it if its reload or restart would end the quorum, or let sbd reset
+/// the nodes.
 fn review_steps(node: Node<'_>, fix: Fix, finding: &mut Finding) -> Fix {
     let Some(refusal) = obstacle(node, &fix, finding.code) else {
         return fix;

@@ -1,4 +1,5 @@
-//! The parts of a verdict, and their sentences. The verdict decides on these values, never on their wording.
+//! The parts of a verdict, and their sentences. The verdict decides on these values, never on their
+//! wording.
 
 use libqdevice::base::{NodeId, NodeNames};
 use libqdevice::report::SingleFailure;
@@ -119,7 +120,8 @@ pub(super) const NO_LEASES: &str = "After a split, both halves can be quorate fo
 pub(super) const NO_FENCING: &str = "Pacemaker has no fencing, so a node that hangs or stops slowly \
      can still run a service without quorum.";
 
-/// Lists failures as the object of a sentence, such as `the failure of n1 or arbiter a, or a split`.
+/// Lists failures as the object of a sentence, such as
+/// `the failure of n1 or arbiter a, or a split`.
 pub(super) fn describe(names: &NodeNames, failures: &[SingleFailure]) -> String {
     let machines: Vec<String> = failures
         .iter()

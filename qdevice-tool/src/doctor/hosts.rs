@@ -1,4 +1,5 @@
-//! Finds the nodes and arbiters that do not do their part at present, such as a host that has not returned from its reboot.
+//! Finds the nodes and arbiters that do not do their part at present, such as a host that has not
+//! returned from its reboot.
 
 use super::situation::Situation;
 use crate::site::not_joined;
@@ -6,7 +7,8 @@ use libqdevice::base::{NodeId, NodeList, NodeNames, Vote};
 use libqdevice::report::{BackingServer, DeviceReport, QuorumView};
 use tool_common::words;
 
-/// Returns a line for each such host, one for the hosts that keep failing, and one for a missing quorum.
+/// Returns a line for each such host, one for the hosts that keep failing, and one for a missing
+/// quorum.
 pub(super) fn missing(situation: &Situation) -> Vec<String> {
     let mut missing = Vec::new();
     if let Some(view) = situation.view() {
@@ -37,7 +39,8 @@ pub(super) fn missing(situation: &Situation) -> Vec<String> {
     missing
 }
 
-/// Returns a line for each configured node whose device does not vote. `report` is that of the daemon on this node.
+/// Returns a line for each configured node whose device does not vote. `report` is that of the
+/// daemon on this node.
 pub(crate) fn nodes_without_vote(
     names: &NodeNames,
     configured: &NodeList,
@@ -64,7 +67,8 @@ fn lack(node: NodeId, view: &QuorumView, report: Option<&DeviceReport>) -> Optio
     }
 }
 
-/// Describes a node whose device does not poll. votequorum cannot tell a stopped daemon from one that waits for `join` or a reload.
+/// Describes a node whose device does not poll. votequorum cannot tell a stopped daemon from one
+/// that waits for `join` or a reload.
 fn inactive_device(node: NodeId, report: Option<&DeviceReport>) -> &'static str {
     match report.filter(|report| report.joining.is_some()) {
         Some(report) if report.node == node => "will not cast the vote until all nodes have joined",

@@ -1,6 +1,7 @@
 //! Compares the running votequorum with corosync.conf.
 //!
-//! cmap cannot replace this: after a reload it has the values of the file, also those that votequorum reads only at its start.
+//! cmap cannot replace this: after a reload it has the values of the file, also those that
+//! votequorum reads only at its start.
 
 use super::fixes::JOIN;
 use crate::site::{Corosync, TWO_NODE};
@@ -10,9 +11,11 @@ use libqdevice::report::QuorumView;
 use libqdevice::report::checks::Finding;
 use libqdevice::report::fix::{Fix, Step, by_hand};
 
-/// Finds settings that corosync has not loaded. `loaded_nodes` is the length of its node list, if the daemon has said it.
+/// Finds settings that corosync has not loaded. `loaded_nodes` is the length of its node list, if
+/// the daemon has said it.
 ///
-/// `has_device` says whether cmap has the device. votequorum also shows the votes of one that only another node has loaded.
+/// `has_device` says whether cmap has the device. votequorum also shows the votes of one that only
+/// another node has loaded.
 pub(super) fn check(
     conf: &CorosyncConf,
     view: &QuorumView,
@@ -34,7 +37,8 @@ pub(super) fn check_identity(conf: &CorosyncConf, corosync: &Corosync) -> Option
     check_links(conf, corosync).or_else(|| check_keys(conf, corosync))
 }
 
-/// Finds an edit of the port or the protocol of a link. A reload applies neither. [C: exec/totemconfig.c, `get_interface_params`]
+/// Finds an edit of the port or the protocol of a link. A reload applies neither. [C:
+/// exec/totemconfig.c, `get_interface_params`]
 fn check_links(conf: &CorosyncConf, corosync: &Corosync) -> Option<Finding> {
     for link in 0..MAX_LINKS {
         // A reload does add a new link, with any port.
@@ -92,7 +96,8 @@ fn check_keys(conf: &CorosyncConf, corosync: &Corosync) -> Option<Finding> {
         let is_same = loaded == wanted || number.is_some_and(|number| loaded.parse() == Ok(number));
         (!is_same).then_some((name, loaded, wanted))
     })?;
-    // Another node may run with the higher version already. This one could then not return with the lower one.
+    // Another node may run with the higher version already. This one could then not return with the
+    // lower one.
     let is_newer = name == VERSION && wanted.parse::<u64>().ok() > loaded.parse().ok();
     let remedy = if is_newer {
         by_hand("give every node this corosync.conf").then([Step::Reload])
@@ -206,7 +211,8 @@ fn check_votes(
     if u64::from(running) != wanted {
         differences.push(format!("{running} device votes instead of {wanted}"));
     }
-    // votequorum raises the expected votes as nodes join. With tracking it takes them from a file of its own.
+    // votequorum raises the expected votes as nodes join. With tracking it takes them from a file
+    // of its own.
     let least = votes.expected_at_start();
     let most = least.max(votes.node_votes() + votes.device_votes());
     let running = u64::from(view.expected_votes);

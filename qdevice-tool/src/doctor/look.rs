@@ -1,4 +1,5 @@
-//! Fills the [`Situation`]. Together with `reach` and `routes`, this is all of the diagnosis that touches the machine.
+//! Fills the [`Situation`]. Together with `reach` and `routes`, this is all of the diagnosis that
+//! touches the machine.
 
 use super::situation::{Machine, Network, Situation};
 use super::{DAEMON, commands, proxmox, reach, routes};
@@ -106,7 +107,8 @@ impl Situation {
         }
     }
 
-    /// The name of a node need not resolve. It only helps to find an arbiter on that node, which the node itself sees too.
+    /// The name of a node need not resolve. It only helps to find an arbiter on that node, which
+    /// the node itself sees too.
     fn ask_for_nodes(&self) -> Question<Addresses> {
         let names = self
             .node_hosts()

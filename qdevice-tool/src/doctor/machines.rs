@@ -57,7 +57,8 @@ pub(super) fn check(situation: &Situation, config: &ClientConfig) -> Vec<Finding
     findings
 }
 
-/// Returns the arbiters that this node loses together with a node, because they run on it or are reached through it.
+/// Returns the arbiters that this node loses together with a node, because they run on it or are
+/// reached through it.
 pub(super) fn arbiters_lost_with_nodes(situation: &Situation) -> BTreeMap<String, NodeId> {
     let mut arbiters = arbiters_on_nodes(situation);
     if let Some(Ok(config)) = situation.config() {
@@ -97,7 +98,8 @@ fn common_value<T: PartialEq>(mut values: impl Iterator<Item = T>) -> Option<T> 
     values.all(|value| value == first).then_some(first)
 }
 
-/// Returns the arbiters that have an address of a node. Of the other nodes, only the names and addresses in corosync.conf are known.
+/// Returns the arbiters that have an address of a node. Of the other nodes, only the names and
+/// addresses in corosync.conf are known.
 fn arbiters_on_nodes(situation: &Situation) -> BTreeMap<String, NodeId> {
     let Some(Ok(config)) = situation.config() else {
         return BTreeMap::new();

@@ -1,7 +1,8 @@
 //! The diagnosis: one function from the site to the findings and the verdict.
 //!
-//! `doctor` shows all findings, `status` the verdict and the worst finding, `forecast` the rows behind the verdict, and
-//! `metrics` the verdict alone. `wait --safe` repeats the diagnosis of `status` until the verdict allows a reboot.
+//! `doctor` shows all findings, `status` the verdict and the worst finding, `forecast` the rows
+//! behind the verdict, and `metrics` the verdict alone. `wait --safe` repeats the diagnosis of
+//! `status` until the verdict allows a reboot.
 //!
 //! ```text
 //! look          fills the situation: the site, and further facts
@@ -105,9 +106,11 @@ pub(crate) enum Purpose {
     Verdict,
 }
 
-/// Diagnoses this node without test connections. They would fill the log of the arbiter if a timer made them.
+/// Diagnoses this node without test connections. They would fill the log of the arbiter if a timer
+/// made them.
 ///
-/// It checks names and certificates only before it would call the cluster safe, or to explain a failure of TLS.
+/// It checks names and certificates only before it would call the cluster safe, or to explain a
+/// failure of TLS.
 pub(crate) fn diagnose_quickly(
     socket: &Path,
     votequorum: Votequorum,
@@ -148,7 +151,8 @@ impl Diagnosis {
             .filter(|one| one.severity != Severity::Ok)
     }
 
-    /// Whether only names and certificates could still show that the cluster is not safe, and no arbiter is missing.
+    /// Whether only names and certificates could still show that the cluster is not safe, and no
+    /// arbiter is missing.
     pub(crate) fn seems_safe(&self) -> bool {
         let is_lost = |finding: &Finding| finding.code == Code::ArbiterMissing;
         self.verdict.survives_loss_of_host && !self.problems().any(is_lost)
@@ -270,7 +274,8 @@ fn check_missing_device(situation: &Situation, conf: &CorosyncConf) -> Finding {
     };
     let mut others = situation.members();
     others.retain(|node| *node != view.node && view.is_device_registered(*node));
-    // votequorum expects the votes of a device that any node has loaded, also while its daemon is stopped.
+    // votequorum expects the votes of a device that any node has loaded, also while its daemon is
+    // stopped.
     let expects_device =
         view.device_votes != 0 && u64::from(view.expected_votes) > conf.votes().node_votes();
     let other = match others.first() {
@@ -301,7 +306,8 @@ fn check_missing_device(situation: &Situation, conf: &CorosyncConf) -> Finding {
     )
 }
 
-/// Checks the device in corosync.conf, and everything that it names. `syntax` is the result of the check of the file's syntax.
+/// Checks the device in corosync.conf, and everything that it names. `syntax` is the result of the
+/// check of the file's syntax.
 fn check_device(
     situation: &Situation,
     conf: &CorosyncConf,

@@ -119,7 +119,8 @@ fn set_policy(situation: &Situation, settings: &PacemakerSettings) -> Fix {
     ))
 }
 
-/// Finds a split that only nodes in standby win, while a node that can run the services loses. Heuristics may prevent that.
+/// Finds a split that only nodes in standby win, while a node that can run the services loses.
+/// Heuristics may prevent that.
 fn check_standby(situation: &Situation, settings: &PacemakerSettings) -> Option<Finding> {
     let is_standby = |node: &NodeId| settings.standby.contains(node);
     let split = standby_halves(situation, settings)
@@ -144,7 +145,8 @@ fn check_standby(situation: &Situation, settings: &PacemakerSettings) -> Option<
     ))
 }
 
-/// Returns sets of members in standby, each at most half of the partition. Every such member is in one, as it may be the tie-breaker.
+/// Returns sets of members in standby, each at most half of the partition. Every such member is in
+/// one, as it may be the tie-breaker.
 fn standby_halves(situation: &Situation, settings: &PacemakerSettings) -> Vec<Vec<NodeId>> {
     let mut standby = situation.members();
     let half = standby.len().div_ceil(2);

@@ -34,7 +34,8 @@ pub(super) fn check_lines(conf: &CorosyncConf) -> Option<Finding> {
         ))
 }
 
-/// Finds a local corosync.conf that differs from the shared one. Without quorum, the site has only the local one.
+/// Finds a local corosync.conf that differs from the shared one. Without quorum, the site has only
+/// the local one.
 pub(super) fn check_copy(situation: &Situation) -> Option<Finding> {
     let conf = situation.conf()?;
     let changes = conf.text.changes_to(&conf.local);
@@ -47,7 +48,8 @@ pub(super) fn check_copy(situation: &Situation) -> Option<Finding> {
         .report()
         .and_then(|report| report.agreement.as_ref())
         .is_some_and(|agreement| agreement.servers == own);
-    // A take-over without quorum could change only the local file. The shared one still names the lost arbiter.
+    // A take-over without quorum could change only the local file. The shared one still names the
+    // lost arbiter.
     let remedy = if has_device_only_in_copy(situation) {
         // A reload of the shared file would take the device from this node alone.
         Edit::Proxmox.remedy("make the same edit")

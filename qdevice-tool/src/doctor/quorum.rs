@@ -7,7 +7,8 @@ use libqdevice::report::fix::{Fix, Place, Step, by_hand};
 use libqdevice::report::{CANCEL_WAIT, Code, QuorumView};
 use tool_common::words;
 
-/// Finds a missing quorum or missing nodes from votequorum alone. `absent` are the configured nodes outside this partition.
+/// Finds a missing quorum or missing nodes from votequorum alone. `absent` are the configured nodes
+/// outside this partition.
 pub(crate) fn without_report(
     names: &NodeNames,
     view: &QuorumView,

@@ -282,7 +282,8 @@ mod tests {
     use std::thread;
     use test_support::namespaces::IsolatedTest;
 
-    /// The name server replies when it has all questions. One look-up after the other would time out.
+    /// The name server replies when it has all questions. One look-up after the other would time
+    /// out.
     #[test]
     fn resolves_all_names_at_once() {
         let isolated = IsolatedTest {

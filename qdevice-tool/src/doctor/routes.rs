@@ -9,7 +9,8 @@ use tool_common::service::output_of;
 pub(crate) enum FirstHop {
     /// The route fails together with this gateway.
     Gateway(IpAddr),
-    /// The route is direct, has several gateways, or belongs to a routing daemon, which may replace it.
+    /// The route is direct, has several gateways, or belongs to a routing daemon, which may replace
+    /// it.
     Other,
 }
 

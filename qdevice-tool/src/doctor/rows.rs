@@ -1,4 +1,5 @@
-//! The effect of each single failure: from the forecast, or from the votes alone in a cluster without a device.
+//! The effect of each single failure: from the forecast, or from the votes alone in a cluster
+//! without a device.
 
 use super::harm::Doubt;
 use super::machines::arbiters_lost_with_nodes;
@@ -84,7 +85,8 @@ fn rows_without_device(view: &QuorumView, members: &[NodeId]) -> Rows {
     rows
 }
 
-/// Returns the split whose halves differ least in their votes. If any split leaves none or both of them quorate, this one does.
+/// Returns the split whose halves differ least in their votes. If any split leaves none or both of
+/// them quorate, this one does.
 fn closest_halves(view: &QuorumView, members: &[NodeId]) -> Vec<Vec<NodeId>> {
     // One set of nodes for each sum of votes.
     let mut sets = BTreeMap::from([(0, Vec::new())]);

@@ -11,7 +11,8 @@ use tool_common::doctor::no_permission;
 
 /// Judges the timeouts that can be read. Returns nothing without SBD.
 ///
-/// Unlike a command, the doctor does not suspect a file or a header only because it may be newer than sbd.
+/// Unlike a command, the doctor does not suspect a file or a header only because it may be newer
+/// than sbd.
 pub(super) fn check(situation: &Situation, config: &ClientConfig) -> Option<Finding> {
     let sbd = situation.site.sbd.as_ref()?;
     let watchdogs = match &sbd.running {

@@ -1,4 +1,5 @@
-//! The site, and the further facts that only the diagnosis needs. A plain value: [`look`](super::look) fills it.
+//! The site, and the further facts that only the diagnosis needs. A plain value:
+//! [`look`](super::look) fills it.
 
 use super::conf::Edit;
 use super::routes::FirstHop;
@@ -15,16 +16,19 @@ use std::net::IpAddr;
 #[derive(Debug, Clone)]
 pub(crate) struct Situation {
     pub(crate) site: Site,
-    /// The file that corosync reads, also if the site cannot use it. An error says why it cannot be read.
+    /// The file that corosync reads, also if the site cannot use it. An error says why it cannot be
+    /// read.
     pub(crate) file: Result<CorosyncConf, Finding>,
     /// Why the daemon has sent no report.
     pub(crate) silence: Option<Finding>,
     pub(crate) heuristics: Option<HeuristicsRun>,
     pub(crate) machine: Machine,
     pub(crate) network: Network,
-    /// Names the sources that did not answer in time. Their facts are unknown, or have the value that raises no finding.
+    /// Names the sources that did not answer in time. Their facts are unknown, or have the value
+    /// that raises no finding.
     pub(crate) late: Option<Finding>,
-    /// Whether the output has a line about the quorum, so that no finding must begin with "No quorum".
+    /// Whether the output has a line about the quorum, so that no finding must begin with "No
+    /// quorum".
     pub(crate) is_quorum_shown: bool,
 }
 
@@ -96,7 +100,8 @@ impl Situation {
             .then(|| cmap_without_lookup(file, self.conf()))
     }
 
-    /// Returns the settings that the daemon would take from the file. `None` if that cannot be read or parsed.
+    /// Returns the settings that the daemon would take from the file. `None` if that cannot be read
+    /// or parsed.
     pub(super) fn config(&self) -> Option<Result<ClientConfig, ConfigFault>> {
         let settings = &self.site.daemon.settings;
         Some(ClientConfig::from_cmap(&self.cmap()?, settings))
@@ -121,7 +126,8 @@ impl Situation {
         }
     }
 
-    /// Returns the names and the ring addresses of the nodes. A name often leads to a network that corosync does not use.
+    /// Returns the names and the ring addresses of the nodes. A name often leads to a network that
+    /// corosync does not use.
     pub(super) fn node_hosts(&self) -> Vec<(NodeId, String)> {
         let Some(cmap) = self.cmap() else {
             return Vec::new();
@@ -155,7 +161,8 @@ impl Situation {
         }
     }
 
-    /// Returns the nodes of the cluster. votequorum also remembers deleted nodes, so the file decides if it has a list.
+    /// Returns the nodes of the cluster. votequorum also remembers deleted nodes, so the file
+    /// decides if it has a list.
     pub(crate) fn nodes(&self) -> Vec<NodeId> {
         let listed = self.conf().filter(|conf| !conf.nodes.is_empty());
         match (listed, self.report(), self.view()) {
@@ -166,7 +173,8 @@ impl Situation {
         }
     }
 
-    /// Returns the nodes of the cluster that are not in this partition. Empty while corosync does not answer.
+    /// Returns the nodes of the cluster that are not in this partition. Empty while corosync does
+    /// not answer.
     pub(super) fn absent(&self) -> Vec<NodeId> {
         let mut nodes = self.nodes();
         nodes.retain(|node| self.view().is_some_and(|view| !view.is_member(*node)));

@@ -1,4 +1,5 @@
-//! The state of the daemon and its vote, and how it relates to the causes that the other checks have found.
+//! The state of the daemon and its vote, and how it relates to the causes that the other checks
+//! have found.
 
 use super::fixes::{JOIN, START_DAEMON};
 use super::situation::Situation;
@@ -10,7 +11,8 @@ use libqdevice::report::fix::{Place, Step, by_hand};
 use libqdevice::report::{Code, DeviceReport, diagnose};
 use tool_common::service::Start;
 
-/// Adds the state of the node to the results of the other checks. Leaves it out where one of them says more.
+/// Adds the state of the node to the results of the other checks. Leaves it out where one of them
+/// says more.
 pub(super) fn add(situation: &Situation, findings: &mut Vec<Finding>) {
     match situation.report_of_listed_nodes() {
         None => findings.extend(without_report(situation)),
@@ -53,7 +55,8 @@ fn with_quorum(situation: &Situation, is_quorate: bool, mut cause: Finding) -> F
     cause
 }
 
-/// Turns failed test connections into warnings, because the other arbiters suffice. `status` does not make these tests.
+/// Turns failed test connections into warnings, because the other arbiters suffice. `status` does
+/// not make these tests.
 fn excuse_lost_arbiters(report: &DeviceReport, findings: &mut [Finding]) {
     let servers = report.all_servers();
     let lost = servers.iter().filter(|one| !one.is_connected()).count();
@@ -65,7 +68,8 @@ fn excuse_lost_arbiters(report: &DeviceReport, findings: &mut [Finding]) {
     }
 }
 
-/// Lets a test connection explain a lost arbiter, because the daemon can only guess that it is down.
+/// Lets a test connection explain a lost arbiter, because the daemon can only guess that it is
+/// down.
 fn beside_causes(mut health: Finding, is_quorate: bool, causes: &[Finding]) -> Option<Finding> {
     let is_link = [Code::NoArbiter, Code::ArbiterMissing].contains(&health.code);
     match causes.iter().find(|cause| prevents_connection(cause)) {
@@ -106,9 +110,11 @@ pub(super) fn prevents_connection(finding: &Finding) -> bool {
     finding.severity == Severity::Error && codes.contains(&finding.code)
 }
 
-/// Returns the fix for a node that has reached no arbiter since its start, while other nodes have the vote.
+/// Returns the fix for a node that has reached no arbiter since its start, while other nodes have
+/// the vote.
 ///
-/// They may have taken over with another arbiter while this node was down. The earlier one must then stay off.
+/// They may have taken over with another arbiter while this node was down. The earlier one must
+/// then stay off.
 fn for_replaced_arbiter(situation: &Situation) -> Option<String> {
     let view = situation.view()?;
     let servers = situation.report().map(DeviceReport::all_servers);
@@ -130,7 +136,8 @@ fn for_replaced_arbiter(situation: &Situation) -> Option<String> {
     ))
 }
 
-/// Returns what is wrong if the daemon has sent no report: with the daemon itself, then with the quorum.
+/// Returns what is wrong if the daemon has sent no report: with the daemon itself, then with the
+/// quorum.
 fn without_report(situation: &Situation) -> Vec<Finding> {
     let view = situation.view();
     let of_quorum = view.and_then(|view| {
@@ -193,7 +200,8 @@ pub(super) fn unread_wait(situation: &Situation) -> Option<Finding> {
     })
 }
 
-/// Finds a daemon whose plain start could cast the vote beside a node that is quorate without a device.
+/// Finds a daemon whose plain start could cast the vote beside a node that is quorate without a
+/// device.
 fn first_start(situation: &Situation) -> Option<Finding> {
     let node = situation.site.node().ok()??;
     (node.lacks_first_wait() && node.corosync.is_some() && node.conf.nodes.len() > 1).then(|| {

@@ -30,7 +30,8 @@ pub(super) fn warning(misfit: Misfit, edit: Edit) -> Finding {
     )
 }
 
-/// Checks that corosync waits for the vote until our server has given up a dead node that runs the C program.
+/// Checks that corosync waits for the vote until our server has given up a dead node that runs the
+/// C program.
 ///
 /// `ring_ms` is the time until corosync has formed a membership without it.
 pub(crate) fn check_c_nodes(status: &DeviceReport, ring_ms: u64, edit: Edit) -> Option<Finding> {

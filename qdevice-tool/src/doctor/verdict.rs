@@ -1,6 +1,8 @@
-//! The verdict: whether every single failure, and a reboot of this node, leaves exactly one half serving without a reset.
+//! The verdict: whether every single failure, and a reboot of this node, leaves exactly one half
+//! serving without a reset.
 //!
-//! Every command that says whether the cluster survives a failure, or can spare a host, shows the result of [`Verdict::of`].
+//! Every command that says whether the cluster survives a failure, or can spare a host, shows the
+//! result of [`Verdict::of`].
 
 use super::harm::{Doubt, Harm, NO_FENCING, NO_LEASES, UNREAD_SBD_FILE, describe};
 use super::hosts;
@@ -27,7 +29,8 @@ pub(crate) struct Verdict {
     pub(crate) sentences: Vec<String>,
     /// Whether any one host may be rebooted now. `None` if that depends only on a late check.
     pub(crate) can_spare_host: Option<bool>,
-    /// The hosts that do not do their part at present. The cluster may survive a failure all the same.
+    /// The hosts that do not do their part at present. The cluster may survive a failure all the
+    /// same.
     pub(crate) missing: Vec<String>,
     /// The checks that could not run. They do not change `survives`.
     pub(crate) unchecked: Vec<String>,
@@ -194,7 +197,8 @@ impl Assessment {
             .collect()
     }
 
-    /// Describes what the rows do not show. A doubt is left out if the cluster is known not to survive.
+    /// Describes what the rows do not show. A doubt is left out if the cluster is known not to
+    /// survive.
     fn risk_sentences(&self, situation: &Situation) -> Vec<String> {
         let mut sentences = Vec::new();
         if self.survives().is_none() {
@@ -215,7 +219,8 @@ fn lacks_fencing(situation: &Situation) -> bool {
     matches!(&situation.machine.pacemaker, Ok(Pacemaker::Running(settings)) if !settings.has_fencing)
 }
 
-/// Whether the file of sbd may have another timeout than the running sbd, which does not show its own.
+/// Whether the file of sbd may have another timeout than the running sbd, which does not show its
+/// own.
 fn has_unread_sbd_file(situation: &Situation) -> bool {
     let sbd = situation.site.sbd.as_ref();
     sbd.is_some_and(|sbd| sbd.is_file_newer)
@@ -229,7 +234,8 @@ fn lacks_leases(situation: &Situation) -> bool {
     servers.any(|server| server.counts && server.link.has_lease == Some(false))
 }
 
-/// Finds the nodes that the failure of another machine stops, although others in their partition stay quorate.
+/// Finds the nodes that the failure of another machine stops, although others in their partition
+/// stay quorate.
 fn stopping_members(situation: &Situation) -> Option<Harm> {
     let mut rows = forecast(situation)?.predictions;
     rows.retain(|row| {
@@ -242,7 +248,8 @@ fn stopping_members(situation: &Situation) -> Option<Harm> {
     (!failures.is_empty()).then_some(Harm::MembersStop { failures, nodes })
 }
 
-/// A node without a device may have another corosync.conf. votequorum does not show its rules to the other node.
+/// A node without a device may have another corosync.conf. votequorum does not show its rules to
+/// the other node.
 fn node_without_device(situation: &Situation, view: &QuorumView) -> Option<Harm> {
     let (true, &[one, other]) = (view.has_vote(view.node), &situation.members()[..]) else {
         return None;

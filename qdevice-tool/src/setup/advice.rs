@@ -12,9 +12,11 @@ use libqdevice::report::Code;
 use libqdevice::report::fix::{self, Fix};
 use tool_common::problem::Problem;
 
-/// Plans and judges the command of a step as `--dry-run` does, but assumes that every arbiter accepts this node.
+/// Plans and judges the command of a step as `--dry-run` does, but assumes that every arbiter
+/// accepts this node.
 ///
-/// Returns the dangers of its steps. An error is its refusal. A token is one of the present arbiter, or of a first one.
+/// Returns the dangers of its steps. An error is its refusal. A token is one of the present
+/// arbiter, or of a first one.
 pub(crate) fn dry_run(site: &Site, step: &fix::Step) -> Result<Vec<String>> {
     let node = site.node()?;
     let settings = &site.daemon.settings;
@@ -66,7 +68,8 @@ pub(crate) fn join_needs_arbiters(site: &Site, lost: usize) -> bool {
     lacks_majority(lost, asked)
 }
 
-/// Judges the steps of a fix that the administrator takes by hand. Only those harms count that hardly depend on its other edits.
+/// Judges the steps of a fix that the administrator takes by hand. Only those harms count that
+/// hardly depend on its other edits.
 ///
 /// `code` is that of the finding. Returns the reason to wait, with the preparation.
 pub(crate) fn obstacle(node: Node<'_>, fix: &Fix, code: Code) -> Option<Problem> {

@@ -1,4 +1,5 @@
-//! Asks the arbiters whether they accept this node, finds out where they run, and tries the disk. That changes nothing.
+//! Asks the arbiters whether they accept this node, finds out where they run, and tries the disk.
+//! That changes nothing.
 
 use super::earlier::answering;
 use super::plan::{addresses, arbiters_to_ask, earlier_lists};
@@ -32,7 +33,8 @@ pub(super) fn ask(site: &Site, wish: &Wish, token: Option<&JoinToken>) -> Answer
     let Ok(Some(node)) = site.node() else {
         return answers;
     };
-    // The token of a repeated command may have expired, and the server would log its use as a failure.
+    // The token of a repeated command may have expired, and the server would log its use as a
+    // failure.
     if answers.enrolment != Some(Enrolment::Accepted) || !node.has_used_device() {
         answers.terms = token.and_then(|token| terms_of(token, cluster.as_deref()));
     }
@@ -96,9 +98,11 @@ pub(super) fn ask(site: &Site, wish: &Wish, token: Option<&JoinToken>) -> Answer
     answers
 }
 
-/// Writes a file without a name beside `file`. Returns the error if the disk is full or read-only, or the directory is missing.
+/// Writes a file without a name beside `file`. Returns the error if the disk is full or read-only,
+/// or the directory is missing.
 ///
-/// The number of free blocks would not show that, because root can use only some of the reserved ones.
+/// The number of free blocks would not show that, because root can use only some of the reserved
+/// ones.
 fn try_disk(file: &Path) -> Option<String> {
     let flags = OFlags::TMPFILE | OFlags::WRONLY | OFlags::CLOEXEC;
     let dir = file.parent().filter(|dir| dir.is_absolute())?;
@@ -157,7 +161,8 @@ pub(super) fn final_arbiters(node: Node<'_>, wish: &Wish) -> Vec<Address> {
     }
 }
 
-/// Whether an arbiter is the C server to which a daemon without an agreement is connected under another name.
+/// Whether an arbiter is the C server to which a daemon without an agreement is connected under
+/// another name.
 ///
 /// Our server would take the new name for a replacement, and wait for all nodes.
 fn is_new_name(node: Node<'_>, arbiter: &Address, host: &Host) -> bool {
@@ -208,7 +213,8 @@ fn find_hosts(node: Node<'_>, wish: &Wish) -> BTreeMap<String, Host> {
         .unwrap_or_default();
     let cluster = ClusterName::new(cluster.as_bytes());
     let certificates = node.site.daemon.certificates();
-    // Every change of the arbiters depends on their programs, whichever command or editor has begun it.
+    // Every change of the arbiters depends on their programs, whichever command or editor has begun
+    // it.
     let present = node
         .present_device()
         .map_or(Vec::new(), |it| addresses(&it));
@@ -273,7 +279,8 @@ fn leads_to_this_machine(address: IpAddr) -> bool {
         || address.is_loopback() && Service("corosync-qnetd").is_active().unwrap_or(false)
 }
 
-/// Returns the name that a certificate of this node must have. `None` if the machine has no cluster yet.
+/// Returns the name that a certificate of this node must have. `None` if the machine has no cluster
+/// yet.
 pub(super) fn cluster_name(site: &Site) -> Option<String> {
     let node = site.node().ok()?.filter(|node| node.conf.is_cluster())?;
     node.conf.text.text("totem.cluster_name")

@@ -59,7 +59,8 @@ impl Machine<'_> {
         Ok(())
     }
 
-    /// Takes back the steps before a refused reload, unless other nodes may have loaded the shared file of Proxmox VE.
+    /// Takes back the steps before a refused reload, unless other nodes may have loaded the shared
+    /// file of Proxmox VE.
     fn undo(self, done: &[Step], change: &mut Change) -> Result<()> {
         let has_changed = |path| {
             let mut steps = done.iter();
@@ -153,7 +154,8 @@ fn check_daemon_can_start() -> Result<()> {
     Ok(())
 }
 
-/// Writes the marker, so that it survives a crash. The daemon then waits until every node has `what`.
+/// Writes the marker, so that it survives a crash. The daemon then waits until every node has
+/// `what`.
 fn hold_back(what: &str, marker: &[u8], change: &mut Change) -> Result<()> {
     let path = Path::new(JOINING_FILE);
     change.step(

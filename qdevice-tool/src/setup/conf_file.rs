@@ -85,7 +85,8 @@ fn replace_own(old: &CorosyncConf, new: &CorosyncConf) -> Result<String> {
     Ok(kept.display().to_string())
 }
 
-/// Replaces the shared file, and waits until this node has its copy. Returns the path of a copy of the old one.
+/// Replaces the shared file, and waits until this node has its copy. Returns the path of a copy of
+/// the old one.
 fn replace_shared(lock: &Lock, new: &CorosyncConf) -> Result<String> {
     let kept = keep_copy(Path::new(CONF))?;
     let bytes = new.bytes();

@@ -1,6 +1,7 @@
 //! Asks the earlier arbiters whether they are lost, for every command that overrules them.
 //!
-//! The daemon cannot tell. Without an agreement, it forgets them at its restart. With another CA, it cannot connect to them.
+//! The daemon cannot tell. Without an agreement, it forgets them at its restart. With another CA,
+//! it cannot connect to them.
 
 use super::plan::{check_lost, overruled};
 use super::wish::{Address, Host};
@@ -50,7 +51,8 @@ pub(crate) fn check_earlier_arbiters(
     check_lost(&earlier, |one| alive.contains(one), &absent)
 }
 
-/// Returns the arbiters in these lists that the `new` ones would overrule, although they answer. They need not accept this node.
+/// Returns the arbiters in these lists that the `new` ones would overrule, although they answer.
+/// They need not accept this node.
 pub(super) fn answering(
     certificates: &NodeCertificates,
     cluster: &ClusterName,

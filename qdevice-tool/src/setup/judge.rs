@@ -1,4 +1,5 @@
-//! The judge: predicts the state after each step of a plan, and finds the harm that the present state does not have.
+//! The judge: predicts the state after each step of a plan, and finds the harm that the present
+//! state does not have.
 //!
 //! It does not see the wish, so the same rules hold for every command.
 
@@ -47,7 +48,8 @@ pub(super) fn judge(site: &Site, answers: &Answers, steps: &[Step]) -> Result<Da
     Ok(dangers)
 }
 
-/// Returns each kind of harm that follows a step, unless the site has it already. Fails if a step cannot work.
+/// Returns each kind of harm that follows a step, unless the site has it already. Fails if a step
+/// cannot work.
 pub(super) fn new_harms(node: Node<'_>, answers: &Answers, steps: &[Step]) -> Result<Vec<Harm>> {
     let mut state = State::of(node, answers);
     let mut known: Vec<_> = state.harms().iter().map(discriminant).collect();
@@ -113,7 +115,8 @@ pub(super) enum Harm {
     NoStart(Conflict),
     NoQuorum,
     NoQuorumAfterReboot,
-    /// The daemon restarts while the cluster is not in order. The list has a sentence for each fault.
+    /// The daemon restarts while the cluster is not in order. The list has a sentence for each
+    /// fault.
     DegradedAtRestart(Stake, Vec<String>),
     /// corosync reads the votes from the file again, after the administrator has changed them.
     EndOfChangedVotes,
@@ -203,7 +206,8 @@ impl Harm {
     }
 }
 
-/// Whether the vote outlasts the arbiter because the daemon has heard that the absent node waits for all.
+/// Whether the vote outlasts the arbiter because the daemon has heard that the absent node waits
+/// for all.
 fn keeps_vote_for_absent_node(node: Node<'_>) -> bool {
     let report = node.site.daemon.report();
     report.is_some_and(|report| report.keeps_vote == Some(true))
@@ -211,7 +215,8 @@ fn keeps_vote_for_absent_node(node: Node<'_>) -> bool {
         && !node.absent().is_empty()
 }
 
-/// Whether a cluster with a device runs with a lower quorum than its file asks for, while nodes are down.
+/// Whether a cluster with a device runs with a lower quorum than its file asks for, while nodes are
+/// down.
 fn has_lowered_votes(node: Node<'_>) -> bool {
     let file = &node.conf.local;
     let is_lowered = |corosync: &Corosync| {
@@ -321,7 +326,8 @@ impl<'a> State<'a> {
         Ok(())
     }
 
-    /// Whether the next daemon gets the vote from the arbiters that give it now. It inherits no other vote.
+    /// Whether the next daemon gets the vote from the arbiters that give it now. It inherits no
+    /// other vote.
     fn survives_restart(&self) -> bool {
         let daemon = &self.node.site.daemon;
         let (Some(report), Some(config)) = (daemon.report(), self.config(&self.file)) else {
@@ -445,7 +451,8 @@ impl<'a> State<'a> {
             return false;
         };
         let has_enough = if let Some(loaded) = &self.loaded {
-            // A node that has not loaded its file keeps its votes, so the lower number is the safe one.
+            // A node that has not loaded its file keeps its votes, so the lower number is the safe
+            // one.
             let votes = |voter: &VoterReport| voter.votes.min(self.node.conf.votes_of(voter.id));
             loaded.is_quorate(view.members().map(votes).map(u64::from).sum(), has_vote)
         } else {

@@ -1,7 +1,8 @@
 //! Brings a changed corosync.conf into the running corosync.
 //!
-//! A reload makes every node read its own file, and nobody can see the edits in those files beforehand. So the commands set the
-//! changed keys in the cmap of their own node where that is enough. votequorum, sbd and the daemon follow cmap.
+//! A reload makes every node read its own file, and nobody can see the edits in those files
+//! beforehand. So the commands set the changed keys in the cmap of their own node where that is
+//! enough. votequorum, sbd and the daemon follow cmap.
 //! [C: exec/votequorum.c, `votequorum_refresh_config`]
 
 use super::retry::retry;
@@ -12,7 +13,8 @@ use std::time::Duration;
 use tool_common::problem::Problem;
 use tool_common::service::output_of;
 
-/// Time for which corosync may be too busy to answer. A new membership waits up to 30 s for the device.
+/// Time for which corosync may be too busy to answer. A new membership waits up to 30 s for the
+/// device.
 pub(super) const BUSY: Duration = Duration::from_secs(40);
 
 /// Time in which a message of corosync reaches its log. A thread writes it.
@@ -58,9 +60,11 @@ fn copy_key(conf: &CorosyncConf, name: &str) -> Result<String> {
     output_of("corosync-cmapctl", &["-s", "--", name, kind, &value])
 }
 
-/// Makes every corosync of this partition load its own corosync.conf, and checks that this one has done so.
+/// Makes every corosync of this partition load its own corosync.conf, and checks that this one has
+/// done so.
 pub(super) fn everywhere(votequorum: Votequorum) -> Result<()> {
-    // corosync puts a reload off for a moment after a node has left. It does not change its mind about a file.
+    // corosync puts a reload off for a moment after a node has left. It does not change its mind
+    // about a file.
     retry(BUSY, || match output_of("corosync-cfgtool", &["-R"]) {
         Err(error) if !error.to_string().contains("CS_ERR_INVALID_PARAM") => Err(error),
         Ok(_) | Err(_) => Ok(()),

@@ -1,11 +1,14 @@
 //! The commands that change the quorum device of a cluster: `join`, `arbiters set` and `remove`.
 //!
-//! The administrator runs each of them on every node, at any pace. So each command leaves its node in a state that is safe
-//! beside nodes that have not run it yet, also if the network splits or a node reboots. All follow one procedure:
+//! The administrator runs each of them on every node, at any pace. So each command leaves its node
+//! in a state that is safe beside nodes that have not run it yet, also if the network splits or a
+//! node reboots. All follow one procedure:
 //!
 //! 1. Look at the [site](crate::site), and ask the arbiters.
-//! 2. Plan the steps that are still missing. So a command can be repeated, also after an interruption.
-//! 3. Judge the state after each step. Refuse or ask if it is worse than the present one. A dry run ends here.
+//! 2. Plan the steps that are still missing. So a command can be repeated, also after an
+//!    interruption.
+//! 3. Judge the state after each step. Refuse or ask if it is worse than the present one. A dry run
+//!    ends here.
 //! 4. Apply the steps, and look again.
 //!
 //! ```text

@@ -10,7 +10,8 @@ use std::io::{self, ErrorKind, Write as _};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
-/// Replaces a file, atomically if it is not a mount point, and keeps its owner and mode. Returns the path of a copy of `old`.
+/// Replaces a file, atomically if it is not a mount point, and keeps its owner and mode. Returns
+/// the path of a copy of `old`.
 ///
 /// Fails if another program has changed the file since `old` was read.
 pub(super) fn replace(file: &Path, old: &[u8], new: &[u8]) -> io::Result<PathBuf> {
@@ -39,7 +40,8 @@ pub(super) fn replace(file: &Path, old: &[u8], new: &[u8]) -> io::Result<PathBuf
     Ok(kept.keep())
 }
 
-/// Writes a copy of a file beside it, with the current time in its name. Returns the path of the copy.
+/// Writes a copy of a file beside it, with the current time in its name. Returns the path of the
+/// copy.
 pub(super) fn keep_copy(file: &Path) -> io::Result<PathBuf> {
     let owner = FileOwner::of(file).map_err(io::Error::other)?;
     Ok(TempFile::copy(file, owner, &read(file)?)?.keep())

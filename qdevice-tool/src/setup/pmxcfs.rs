@@ -1,7 +1,8 @@
 //! The corosync.conf that all nodes of Proxmox VE share, in its cluster file system pmxcfs.
 //!
-//! pmxcfs is writable only in a quorate partition, and allows no change of owners or modes. When the file is replaced, every
-//! node copies it to /etc/corosync, unless its own copy has a higher `config_version`. [`PVE::Corosync`, `atomic_write_conf`]
+//! pmxcfs is writable only in a quorate partition, and allows no change of owners or modes. When
+//! the file is replaced, every node copies it to /etc/corosync, unless its own copy has a higher
+//! `config_version`. [`PVE::Corosync`, `atomic_write_conf`]
 
 use super::retry::retry;
 use crate::site::SHARED_CONF;
@@ -10,12 +11,14 @@ use std::fs::{self, File, FileTimes};
 use std::io::{self, ErrorKind};
 use std::time::{Duration, SystemTime};
 
-/// The cluster-wide lock that `pvecm` takes to change the file. Dropping it releases the lock. [`PVE::Cluster`, `cfs_lock_file`]
+/// The cluster-wide lock that `pvecm` takes to change the file. Dropping it releases the lock.
+/// [`PVE::Cluster`, `cfs_lock_file`]
 #[derive(Debug)]
 pub(super) struct Lock(());
 
 impl Lock {
-    /// Waits for the lock. Also waits for pmxcfs, which becomes writable a moment after corosync is quorate.
+    /// Waits for the lock. Also waits for pmxcfs, which becomes writable a moment after corosync is
+    /// quorate.
     pub(super) fn take() -> Result<Self> {
         retry(LOCK_TIME, Self::try_take).with_context(|| {
             format!("Cannot create the lock {LOCK}. Another program holds it, or the cluster is not quorate")
@@ -27,7 +30,8 @@ impl Lock {
         match fs::create_dir(LOCK) {
             Ok(()) => Ok(Self(())),
             Err(error) if error.kind() == ErrorKind::AlreadyExists => {
-                // The time 0 asks pmxcfs to remove a lock that has expired. It answers with an error if the lock stays.
+                // The time 0 asks pmxcfs to remove a lock that has expired. It answers with an
+                // error if the lock stays.
                 let zero = SystemTime::UNIX_EPOCH;
                 let times = FileTimes::new().set_accessed(zero).set_modified(zero);
                 File::open(LOCK)?.set_times(times)?;

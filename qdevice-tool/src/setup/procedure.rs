@@ -149,7 +149,8 @@ impl Procedure<'_> {
         }
         let is_removal = matches!(plan.goal, Goal::Removed | Goal::DaemonOff(_));
         if is_removal && plan.steps.contains(&Step::StopDaemon) && !self.change.is_dry_run() {
-            // The daemon then closes its alarms when it stops. An older one rejects the request, which must not prevent the removal.
+            // The daemon then closes its alarms when it stops. An older one rejects the request,
+            // which must not prevent the removal.
             let _ = Source::at(&self.socket).text(&TextRequest::brief(Command::Forget));
         }
         self.machine(&site).apply(&plan.steps, self.change)?;
@@ -163,7 +164,8 @@ impl Procedure<'_> {
             let answers = answers::ask(&site, &self.wish, self.token);
             self.wish.note_terms(answers.terms.clone());
             let plan = match plan(&site, &self.wish, &answers) {
-                // The arbiter knows a node that has joined since the look. It would pass for a node of another cluster.
+                // The arbiter knows a node that has joined since the look. It would pass for a node
+                // of another cluster.
                 Err(_) if self.has_peer_joined(&site) => continue,
                 other => other?,
             };
@@ -223,7 +225,8 @@ impl Procedure<'_> {
         retry(BUSY, look).unwrap_or_else(|site| *site)
     }
 
-    /// Makes the reload that the plan has left to another node, if all of them have removed the device at the same time.
+    /// Makes the reload that the plan has left to another node, if all of them have removed the
+    /// device at the same time.
     ///
     /// The node that finishes last sees no daemon. So a reload follows the last change of a file.
     fn reload_if_last(&mut self) -> Result<()> {
@@ -234,7 +237,8 @@ impl Procedure<'_> {
         Ok(())
     }
 
-    /// Copies the arbiters of this node to the shared file of Proxmox VE, which becomes writable with the quorum.
+    /// Copies the arbiters of this node to the shared file of Proxmox VE, which becomes writable
+    /// with the quorum.
     fn share_arbiters(&mut self) -> Result<()> {
         let site = self.look();
         let Some(node) = site.node()? else {
@@ -274,9 +278,11 @@ impl Procedure<'_> {
         Ok(site)
     }
 
-    /// Fails if the steps have cost the quorum or the vote for a reason that the judge has not seen.
+    /// Fails if the steps have cost the quorum or the vote for a reason that the judge has not
+    /// seen.
     ///
-    /// votequorum keeps the vote of a stopped daemon for some seconds, so its own word is not enough.
+    /// votequorum keeps the vote of a stopped daemon for some seconds, so its own word is not
+    /// enough.
     fn check_standing(&self, before: &Site, after: &Site) -> Result<()> {
         let absent = |site: &Site| site.node().ok().flatten().map(Node::absent);
         let check = |site: &Site| match self.expected.loss(Standing::of(site)) {

@@ -17,7 +17,8 @@ use tool_common::change::Change;
 use tool_common::problem::{Problem, fix_sentence};
 use tool_common::words::{sentence, verb};
 
-/// Tells the result of `join` or `arbiters set`. Fails if the partition is not quorate, because the job is then not done.
+/// Tells the result of `join` or `arbiters set`. Fails if the partition is not quorate, because the
+/// job is then not done.
 pub(super) fn report_vote(
     before: &Site,
     after: &Site,
@@ -31,8 +32,8 @@ pub(super) fn report_vote(
     if let Some(health) = health.filter(|health| health.state == HealthState::NamedTwice) {
         bail!("{health}");
     }
-    // The nodes that are down have the device, and may have the vote of the earlier arbiters. Those of a stopped cluster
-    // have not failed.
+    // The nodes that are down have the device, and may have the vote of the earlier arbiters. Those
+    // of a stopped cluster have not failed.
     let state = match (state, before.has_used_device()) {
         (State::JoiningWithout(nodes), true) if before.corosync.is_some() => {
             &State::NeedsTakeOver(nodes.clone())
@@ -119,7 +120,8 @@ pub(super) fn report_vote(
     Ok(())
 }
 
-/// Returns the arbiters of the cluster if `join` has given this node a new device with only one of them.
+/// Returns the arbiters of the cluster if `join` has given this node a new device with only one of
+/// them.
 fn forgotten_arbiters<'a>(before: Node<'_>, node: Node<'a>) -> Option<&'a [String]> {
     let agreement = node.site.daemon.report()?.agreement.as_ref()?;
     (!before.conf.text.has_device() && agreement.drops_arbiters()).then_some(&agreement.servers)
@@ -205,12 +207,14 @@ pub(super) fn change_to_c_arbiter(earlier: &DeviceReport, report: &DeviceReport)
     Some(Problem::by_hand(reason, "update corosync-qnetd there").to_string())
 }
 
-/// Whether the other nodes are known to use the same arbiters. votequorum shows that a node has a vote, but not whose it is.
+/// Whether the other nodes are known to use the same arbiters. votequorum shows that a node has a
+/// vote, but not whose it is.
 fn knows_arbiters_of_peers(report: &DeviceReport) -> bool {
     report.other_host_names.is_empty() && report.long_apart().is_empty() && !hides_nodes(report)
 }
 
-/// Whether the only arbiter runs the C program, which does not tell which nodes use it. A C node does not tell either.
+/// Whether the only arbiter runs the C program, which does not tell which nodes use it. A C node
+/// does not tell either.
 fn hides_nodes(report: &DeviceReport) -> bool {
     matches!(&report.all_servers()[..], [only] if only.link.has_lease == Some(false))
 }

@@ -12,7 +12,8 @@ pub(super) struct Plan {
     pub(super) steps: Vec<Step>,
     /// Steps that the administrator or a second plan will take afterwards. They are judged too.
     pub(super) by_hand: Vec<Step>,
-    /// Harm of the wish itself that the command sees, to which the administrator must agree. The judge adds that of the steps.
+    /// Harm of the wish itself that the command sees, to which the administrator must agree. The
+    /// judge adds that of the steps.
     pub(super) questions: Vec<String>,
     /// All other dangers. They stop no script, and are questions only on a terminal.
     pub(super) warnings: Vec<String>,
@@ -31,7 +32,8 @@ pub(super) enum Goal {
     Stopped,
     /// Only the file has changed, as the administrator has asked.
     Configured,
-    /// The daemon is off, but the device stays in the file until the daemons of these nodes are off too.
+    /// The daemon is off, but the device stays in the file until the daemons of these nodes are off
+    /// too.
     DaemonOff(Vec<NodeId>),
     Removed,
 }
@@ -54,7 +56,8 @@ pub(super) enum Step {
     RestartCorosync,
     /// Gives the corosync of this node the keys of the device. No other node reads its file.
     Load,
-    /// Lets every corosync of this partition load its own file, with all edits that anyone has made there.
+    /// Lets every corosync of this partition load its own file, with all edits that anyone has made
+    /// there.
     Reload,
     /// Lets the daemon start whenever corosync does.
     Enable,
@@ -101,7 +104,8 @@ impl Plan {
         }
     }
 
-    /// Returns the steps up to the enrolment, and whether that brings another CA. `None` without an enrolment.
+    /// Returns the steps up to the enrolment, and whether that brings another CA. `None` without an
+    /// enrolment.
     pub(super) fn up_to_enrolment(&self) -> Option<(&[Step], bool)> {
         self.steps.iter().enumerate().find_map(|(at, step)| {
             let Step::Enrol { is_other_ca, .. } = step else {
@@ -153,7 +157,8 @@ impl Step {
             .find(|step| !is_hidden(step) && !step.has_worked(site))
     }
 
-    /// Whether a site shows the effect that this step has, together with the later ones of its plan.
+    /// Whether a site shows the effect that this step has, together with the later ones of its
+    /// plan.
     fn has_worked(&self, site: &Site) -> bool {
         let daemon = &site.daemon;
         let node = site.node().ok().flatten();

@@ -30,9 +30,11 @@ pub(super) enum State {
     Behind(Vec<NodeId>),
     /// The earlier arbiters keep counting until these nodes are back.
     Down(Vec<NodeId>),
-    /// The earlier arbiters do not answer, and the new ones do not count without these nodes, which are down.
+    /// The earlier arbiters do not answer, and the new ones do not count without these nodes, which
+    /// are down.
     NeedsTakeOver(Vec<NodeId>),
-    /// The new arbiters do not count, because one of their names leads these nodes to another server.
+    /// The new arbiters do not count, because one of their names leads these nodes to another
+    /// server.
     OtherServer(Vec<NodeId>),
     /// This node is new, and these nodes at its arbiters have another list of nodes.
     OtherNodeList(Vec<NodeId>),
@@ -56,7 +58,8 @@ impl<'a> Wait<'a> {
         }
     }
 
-    /// Waits for the vote, or until another state has lasted for longer than the nodes need to hear of each other.
+    /// Waits for the vote, or until another state has lasted for longer than the nodes need to hear
+    /// of each other.
     pub(super) fn until_steady(&self) -> Result<State> {
         let mut last = None;
         retry(self.vote_time(), || {
@@ -76,7 +79,8 @@ impl<'a> Wait<'a> {
         })
     }
 
-    /// Returns the time limit for the vote. A new arbiter first waits until the leases of an earlier one must have ended.
+    /// Returns the time limit for the vote. A new arbiter first waits until the leases of an
+    /// earlier one must have ended.
     fn vote_time(&self) -> Duration {
         let report = reports::status(Source::at(&self.socket));
         report.map_or(MIN_VOTE_TIME, |it| outcome::limit(&it).max(MIN_VOTE_TIME))
@@ -116,7 +120,8 @@ impl<'a> Wait<'a> {
         state.context("A dry run has no result")
     }
 
-    /// Returns the present state. The error says why the vote is missing, unless another node is the reason.
+    /// Returns the present state. The error says why the vote is missing, unless another node is
+    /// the reason.
     fn state(&self) -> Result<State> {
         let node = node_of(self.before)?;
         let view = self.votequorum.view().map_err(|why| anyhow!("{why}"))?;
@@ -145,7 +150,8 @@ impl<'a> Wait<'a> {
             check_new_arbiters(earlier, &report)?;
         }
         match state {
-            // Before that, an arbiter may reject this node because of its own connection under the earlier name.
+            // Before that, an arbiter may reject this node because of its own connection under the
+            // earlier name.
             Some(State::Voting) => check_no_namesake(&report).map(|()| State::Voting),
             Some(state) => Ok(state),
             None => bail!(
@@ -167,7 +173,8 @@ pub(super) fn nodes_to_join(
     report: &DeviceReport,
 ) -> Vec<NodeId> {
     let mut missing = not_joined(report);
-    // The daemon recognizes a working C node only at an arbiter. So it first has to reach one itself.
+    // The daemon recognizes a working C node only at an arbiter. So it first has to reach one
+    // itself.
     let is_working = |other: &NodeId| view.is_member(*other) && view.has_vote(*other);
     if !has_connection(report) && missing.iter().any(is_working) {
         return Vec::new();
@@ -209,9 +216,11 @@ pub(super) fn missing_arbiters(report: &DeviceReport) -> Vec<BackingServer> {
     servers
 }
 
-/// Fails if the daemon cannot use an arbiter that the `earlier` one did not have. The vote would need more of the others.
+/// Fails if the daemon cannot use an arbiter that the `earlier` one did not have. The vote would
+/// need more of the others.
 ///
-/// The plan has tested only the certificate. A test of the other settings would make the arbiter decide.
+/// The plan has tested only the certificate. A test of the other settings would make the arbiter
+/// decide.
 fn check_new_arbiters(earlier: &DeviceReport, report: &DeviceReport) -> Result<()> {
     let known = earlier.all_servers();
     let is_new = |server: &BackingServer| known.iter().all(|old| old.host != server.host);
@@ -243,7 +252,8 @@ fn check_new_arbiters(earlier: &DeviceReport, report: &DeviceReport) -> Result<(
     Ok(())
 }
 
-/// Fails if an arbiter has another node of this cluster name and id. The other arbiters may give the vote all the same.
+/// Fails if an arbiter has another node of this cluster name and id. The other arbiters may give
+/// the vote all the same.
 pub(super) fn check_no_namesake(report: &DeviceReport) -> Result<()> {
     for server in report.all_servers() {
         let cause = server
@@ -265,7 +275,8 @@ pub(super) fn check_no_namesake(report: &DeviceReport) -> Result<()> {
     Ok(())
 }
 
-/// Returns the nodes for which the daemon waits, because the name of an arbiter leads them to another server.
+/// Returns the nodes for which the daemon waits, because the name of an arbiter leads them to
+/// another server.
 fn at_other_server(report: &DeviceReport) -> Vec<NodeId> {
     let in_change = report.agreement.iter().flat_map(|it| &it.awaited);
     let awaited = report.joining.iter().flatten().chain(in_change);
@@ -306,11 +317,13 @@ pub(super) fn state_of_daemon(
     let replaces_server = servers.iter().any(|server| server.link.replaces_server);
     // The agreement has no port, so only its missing vote shows that a node still uses the old one.
     let votes_on_new_port = has_new_port(before, report) && view.has_vote(view.node);
-    // A daemon does not poll while its arbiter decides, for example until the vote of a lost node must have ended.
+    // A daemon does not poll while its arbiter decides, for example until the vote of a lost node
+    // must have ended.
     let is_deciding = servers
         .iter()
         .any(|server| server.counts && server.is_connected() && server.vote == Vote::WaitForReply);
-    // Nor does one without a record of the earlier arbiter, until this node has the vote. The new arbiter shows it instead.
+    // Nor does one without a record of the earlier arbiter, until this node has the vote. The new
+    // arbiter shows it instead.
     let may_wait = is_deciding || replaces_server;
     let mut behind = peers.clone();
     behind.retain(|peer| {
@@ -339,10 +352,12 @@ pub(super) fn state_of_daemon(
     }
 }
 
-/// Shortest time limit for the vote. Rings and connections do not get faster with a short heartbeat.
+/// Shortest time limit for the vote. Rings and connections do not get faster with a short
+/// heartbeat.
 const MIN_VOTE_TIME: Duration = Duration::from_secs(50);
 
 const STEADY_TIME: Duration = Duration::from_secs(3);
 
-/// Time in which a corosync that has just started finds the other nodes. Its links need about 3 s with the default `token`.
+/// Time in which a corosync that has just started finds the other nodes. Its links need about 3 s
+/// with the default `token`.
 const FIRST_RING_TIME: Duration = Duration::from_secs(8);

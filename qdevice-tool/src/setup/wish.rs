@@ -28,7 +28,8 @@ pub(super) struct Join {
     pub(super) take_over: bool,
     /// `None` until this command has got a certificate.
     pub(super) enrolled: Option<Enrolled>,
-    /// Statements of the arbiter of the token. They outlast the token, which the certificate may use up.
+    /// Statements of the arbiter of the token. They outlast the token, which the certificate may
+    /// use up.
     pub(super) terms: Terms,
 }
 
@@ -99,7 +100,8 @@ impl fmt::Display for Address {
     }
 }
 
-/// Results of the trials before a plan. The arbiters reply to this node with its present certificates.
+/// Results of the trials before a plan. The arbiters reply to this node with its present
+/// certificates.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Answers {
     /// Reply of the arbiter of the token.
@@ -107,17 +109,20 @@ pub(super) struct Answers {
     /// Statements of the arbiter of the token, if it has been asked.
     pub(super) terms: Option<Terms>,
     pub(super) arbiters: BTreeMap<Address, Answer>,
-    /// Arbiters that count and are connected, but that would not accept a new connection. Each has a reason.
+    /// Arbiters that count and are connected, but that would not accept a new connection. Each has
+    /// a reason.
     pub(super) lost_at_restart: BTreeMap<String, String>,
     /// Whether this command has already got a certificate of another CA.
     pub(super) has_new_ca: bool,
     /// Whether this machine has no cluster, and is the arbiter of the token.
     pub(super) is_on_arbiter: bool,
-    /// The node whose address this machine has. Only while corosync does not run, and so cannot say it.
+    /// The node whose address this machine has. Only while corosync does not run, and so cannot say
+    /// it.
     pub(super) own_node: Option<NodeId>,
     /// Why the disk of this node would not take the agreement of the nodes.
     pub(super) disk_fault: Option<String>,
-    /// Earlier arbiters that still answer, and that the new ones would overrule. Only a take-over asks them.
+    /// Earlier arbiters that still answer, and that the new ones would overrule. Only a take-over
+    /// asks them.
     pub(super) earlier: BTreeSet<Address>,
     /// Facts about the hosts that the wish names.
     pub(super) hosts: BTreeMap<String, Host>,
@@ -138,7 +143,8 @@ pub(super) struct Host {
 }
 
 impl Host {
-    /// Returns an address that may belong to a second machine. One address of each IP version is usual for a single one.
+    /// Returns an address that may belong to a second machine. One address of each IP version is
+    /// usual for a single one.
     pub(super) fn unchecked_address(&self) -> Option<IpAddr> {
         self.silent.iter().copied().find(|silent| {
             let mut addresses = self.addresses.iter();
@@ -175,7 +181,8 @@ impl Answer {
 }
 
 impl Answers {
-    /// Whether these settings only give the arbiter of the daemon another name. No node can then count another server.
+    /// Whether these settings only give the arbiter of the daemon another name. No node can then
+    /// count another server.
     pub(super) fn renames_arbiter(&self, config: &ClientConfig) -> bool {
         self.hosts
             .get(&config.host)

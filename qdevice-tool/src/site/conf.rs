@@ -26,12 +26,13 @@ pub(crate) const TWO_NODE: &str = "quorum.two_node";
 /// The file that a change goes to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum ConfFile {
-    /// The file of this node. Its `config_version` stays, because corosync ends on a node whose version is lower than that of
-    /// another node.
+    /// The file of this node. Its `config_version` stays, because corosync ends on a node whose
+    /// version is lower than that of another node.
     Own,
     /// The shared file of Proxmox VE, while all nodes are up. Its `config_version` rises.
     Shared,
-    /// The shared file, while a node or its pmxcfs is down. Its `config_version` stays, so that this node can return and get the file.
+    /// The shared file, while a node or its pmxcfs is down. Its `config_version` stays, so that
+    /// this node can return and get the file.
     SharedWithoutAllNodes,
     /// The local copy on Proxmox VE, while the shared file is read-only for lack of quorum.
     CopyOfShared,
@@ -143,12 +144,14 @@ impl Conf {
         })
     }
 
-    /// Whether the machine belongs to a cluster. Debian installs a file with one node and no device on every machine.
+    /// Whether the machine belongs to a cluster. Debian installs a file with one node and no device
+    /// on every machine.
     pub(crate) fn is_cluster(&self) -> bool {
         self.nodes.len() > 1 || self.text.has_device()
     }
 
-    /// Whether the file has a device that corosync accepts. An edit by hand may have left `two_node` beside it.
+    /// Whether the file has a device that corosync accepts. An edit by hand may have left
+    /// `two_node` beside it.
     pub(crate) fn has_working_device(&self) -> bool {
         self.text.has_device() && !self.text.is_set(TWO_NODE)
     }
@@ -187,7 +190,8 @@ pub(crate) fn arbiters_of(conf: &CorosyncConf) -> Vec<String> {
     }
 }
 
-/// Converts corosync.conf to the cmap keys that the daemon reads. Like the daemon, it resolves nodes without `nodeid`.
+/// Converts corosync.conf to the cmap keys that the daemon reads. Like the daemon, it resolves
+/// nodes without `nodeid`.
 ///
 /// The real cmap may be unavailable, or older than the file.
 pub(crate) fn cmap_of(conf: &CorosyncConf) -> CmapSnapshot {
@@ -240,7 +244,8 @@ fn before_join() -> Option<CorosyncConf> {
     Some(CorosyncConf::parse(&corosync_conf::read(&first).ok()?))
 }
 
-/// Whether this node belongs to a cluster of Proxmox VE. Fails if pmxcfs is installed, but not mounted.
+/// Whether this node belongs to a cluster of Proxmox VE. Fails if pmxcfs is installed, but not
+/// mounted.
 fn has_shared_conf() -> Result<bool> {
     if exists(SHARED_CONF)? {
         return Ok(true);
@@ -254,7 +259,8 @@ fn has_shared_conf() -> Result<bool> {
     Ok(false)
 }
 
-/// Whether `/etc/pve/.members` lists a node that gets no change of the shared file, although its corosync may run.
+/// Whether `/etc/pve/.members` lists a node that gets no change of the shared file, although its
+/// corosync may run.
 fn has_offline_pmxcfs(members: &[u8]) -> bool {
     let Ok(members) = serde_json::from_slice::<serde_json::Value>(members) else {
         return false;

@@ -20,7 +20,8 @@ pub(crate) const COROSYNC: Service = Service("corosync");
 /// Key in which votequorum shows the highest expected votes, if it tracks them.
 const TRACKED_VOTES: &str = "runtime.votequorum.ev_tracking_barrier";
 
-/// Makes a cluster forget the expected votes that it tracks. A node that keeps running would tell the others again.
+/// Makes a cluster forget the expected votes that it tracks. A node that keeps running would tell
+/// the others again.
 pub(crate) const END_TRACKED_VOTES: &str = "stop the cluster on all nodes, including corosync. Run rm /var/lib/corosync/ev_tracking \
                                             on each, and start the cluster again";
 
@@ -33,7 +34,8 @@ pub(crate) struct Corosync {
     pub(crate) view: QuorumView,
     /// Keys in cmap, with their values as text.
     pub(crate) loaded: Keys,
-    /// A loaded address of a node, and the other one that the file has for it. corosync then refuses every reload.
+    /// A loaded address of a node, and the other one that the file has for it. corosync then
+    /// refuses every reload.
     pub(crate) moved_address: Option<(String, String)>,
 }
 
@@ -57,7 +59,8 @@ impl Corosync {
         } else {
             match output_of("corosync-cmapctl", &[]) {
                 Ok(cmap) => parse_cmap(&cmap),
-                // Only the diagnosis has a time limit, and it reports the late source. The votes are still worth showing.
+                // Only the diagnosis has a time limit, and it reports the late source. The votes
+                // are still worth showing.
                 Err(error)
                     if error.downcast_ref().map(io::Error::kind)
                         == Some(io::ErrorKind::TimedOut) =>
@@ -89,7 +92,8 @@ impl Corosync {
         Some((hosts, port.unwrap_or(5403)))
     }
 
-    /// Whether corosync runs in another cluster than the file describes. A reload cannot change that.
+    /// Whether corosync runs in another cluster than the file describes. A reload cannot change
+    /// that.
     pub(crate) fn has_other_name(&self, conf: &CorosyncConf) -> bool {
         let key = "totem.cluster_name";
         self.key(key) != conf.text(key).as_deref()
@@ -106,31 +110,35 @@ impl Corosync {
             .is_some_and(|model| !model.is_empty())
     }
 
-    /// Returns the keys with which corosync runs until its next start, and which exclude a quorum device.
+    /// Returns the keys with which corosync runs until its next start, and which exclude a quorum
+    /// device.
     pub(crate) fn excluding_keys(&self) -> Vec<&'static str> {
         let keys = EXCLUDED_UNTIL_RESTART.into_iter();
         keys.filter(|key| self.view.runs_with(key)).collect()
     }
 
-    /// Returns the expected votes that `expected_votes_tracking` has stored. No reload and no command lowers them.
-    /// [C: exec/votequorum.c, `ev_tracking_barrier`]
+    /// Returns the expected votes that `expected_votes_tracking` has stored. No reload and no
+    /// command lowers them. [C: exec/votequorum.c, `ev_tracking_barrier`]
     pub(crate) fn tracked_votes(&self) -> Option<u64> {
         self.key(TRACKED_VOTES)?.parse().ok()
     }
 
-    /// Whether a reload has failed at the syntax of the file. votequorum then ignores cmap until the next reload.
+    /// Whether a reload has failed at the syntax of the file. votequorum then ignores cmap until
+    /// the next reload.
     pub(crate) fn is_stuck_in_reload(&self) -> bool {
         self.key("config.totemconfig_reload_in_progress") == Some("1")
             && self.key("config.reload_in_progress") != Some("1")
     }
 
-    /// Whether corosync has refused its last reload. Since 3.1.9, `corosync-cfgtool -R` succeeds all the same.
+    /// Whether corosync has refused its last reload. Since 3.1.9, `corosync-cfgtool -R` succeeds
+    /// all the same.
     pub(crate) fn has_refused_reload(&self) -> bool {
         self.key("config.reload_status")
             .is_some_and(|status| status != CS_OK)
     }
 
-    /// Returns the messages of corosync after the last request to reload. Only its log has the whole reason.
+    /// Returns the messages of corosync after the last request to reload. Only its log has the
+    /// whole reason.
     pub(crate) fn reason_of_refusal(conf: &CorosyncConf) -> Option<String> {
         let log = corosync_log(conf.text("logging.logfile").as_deref());
         let (_, since) = log.rsplit_once("Config reload requested")?;

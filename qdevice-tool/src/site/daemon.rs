@@ -18,10 +18,12 @@ use tool_common::service::{Service, Start};
 
 pub(crate) const QDEVICE: Service = Service("corosync-qdevice");
 
-/// While this file exists, corosync-qdevice-resume.service starts the daemon with corosync, even if it is disabled.
+/// While this file exists, corosync-qdevice-resume.service starts the daemon with corosync, even if
+/// it is disabled.
 pub(crate) const INTERRUPTED_FILE: &str = "/run/corosync-qdevice/interrupted";
 
-/// Contents of [`JOINING_FILE`] during a change of the arbiters. Any other contents stand for a new device.
+/// Contents of [`JOINING_FILE`] during a change of the arbiters. Any other contents stand for a new
+/// device.
 pub(crate) const CHANGE_MARKER: &[u8] = b"version 1\nchange\n";
 
 #[derive(Debug, Clone)]
@@ -192,7 +194,8 @@ impl Daemon {
         Some((report.configured_arbiters(), report.server.port))
     }
 
-    /// Whether the heuristics of a new daemon can outlast the vote of this one. See "Restarts" in docs/reference/timing.md.
+    /// Whether the heuristics of a new daemon can outlast the vote of this one. See "Restarts" in
+    /// docs/reference/timing.md.
     pub(crate) fn has_slow_heuristics(&self) -> bool {
         const SLOW_MS: u64 = 4_000;
         self.report().is_some_and(|report| {
@@ -201,7 +204,8 @@ impl Daemon {
         })
     }
 
-    /// Describes the edits that a restart brings into effect beside the arbiters. The text can follow "runs".
+    /// Describes the edits that a restart brings into effect beside the arbiters. The text can
+    /// follow "runs".
     pub(crate) fn other_settings(&self, config: &ClientConfig) -> Option<String> {
         let mut settings = old_settings(self.report()?, config);
         settings.retain(|setting| !setting.is_address());
@@ -216,7 +220,8 @@ impl Daemon {
         self.report().is_some() && !self.has_other_arbiters(config)
     }
 
-    /// Whether these settings have the arbiters of the running daemon, or else those that last gave this node the vote.
+    /// Whether these settings have the arbiters of the running daemon, or else those that last gave
+    /// this node the vote.
     pub(crate) fn keeps_arbiters(&self, config: &ClientConfig) -> bool {
         match self.arbiters() {
             Some(_) => !self.has_other_arbiters(config),
@@ -247,7 +252,8 @@ pub(crate) fn not_joined(report: &DeviceReport) -> Vec<NodeId> {
     report.awaited_after_join(&[AwaitedFor::Connection])
 }
 
-/// Whether the next daemon will have an agreement. It gets one only from the file, whatever the present daemon reports.
+/// Whether the next daemon will have an agreement. It gets one only from the file, whatever the
+/// present daemon reports.
 fn keeps_agreement(process: &Process, stored: &LastServers) -> bool {
     let may_have_one = match process {
         Process::Running(report) => report.agreement.is_some(),
@@ -293,7 +299,8 @@ mod tests {
         assert!(stored(file.path(), &"old".into()).has_agreement());
         assert!(!stored(file.path(), &"new".into()).has_agreement());
 
-        // A running daemon may have an agreement that no file holds, as with an empty `server_file`.
+        // A running daemon may have an agreement that no file holds, as with an empty
+        // `server_file`.
         let mut report = crate::fixture::device();
         report.agreement = Some(AgreementReport {
             servers: vec!["a".to_owned()],

@@ -1,7 +1,8 @@
 //! The fence devices of Pacemaker, from the configuration that all nodes share.
 //!
-//! The local fencer cannot be asked instead: it ignores a device that is banned from its node, as most are from their target.
-//! Only the shapes that pcs and crmsh usually write are understood. A device does not count if any other shape may disable it.
+//! The local fencer cannot be asked instead: it ignores a device that is banned from its node, as
+//! most are from their target. Only the shapes that pcs and crmsh usually write are understood. A
+//! device does not count if any other shape may disable it.
 
 use super::pacemaker::{CIB, is_true};
 use super::{Known, Unknown};
@@ -18,7 +19,8 @@ pub(crate) struct Fencing {
     pub(crate) has_unknown_device: bool,
 }
 
-/// A level of the fencing topology. Pacemaker fences a node that has levels only with their devices.
+/// A level of the fencing topology. Pacemaker fences a node that has levels only with their
+/// devices.
 #[derive(Debug, Clone)]
 struct Level {
     target: Target,
@@ -128,7 +130,8 @@ fn is_enabled_device(resource: Node<'_, '_>) -> bool {
         && !role(resource).is_some_and(|role| role.eq_ignore_ascii_case("stopped"))
 }
 
-/// Returns the role of a resource. Without one of its own, it inherits that of its group or clone, or the default.
+/// Returns the role of a resource. Without one of its own, it inherits that of its group or clone,
+/// or the default.
 fn role<'a>(resource: Node<'a, '_>) -> Option<&'a str> {
     let defaults = elements(resource.document().root(), "rsc_defaults");
     let owners = resource.ancestors().chain(defaults);
@@ -159,7 +162,8 @@ fn device(resource: Node<'_, '_>) -> Option<Device> {
     })
 }
 
-/// Returns [`Device::banned`] and [`Device::allowed`]. `None` if a constraint that may disable the device has an unusual shape.
+/// Returns [`Device::banned`] and [`Device::allowed`]. `None` if a constraint that may disable the
+/// device has an unusual shape.
 fn placement(resource: Node<'_, '_>) -> Option<(Vec<String>, Option<Vec<String>>)> {
     let root = resource.document().root();
     let mut banned = Vec::new();
@@ -192,7 +196,8 @@ fn placement(resource: Node<'_, '_>) -> Option<(Vec<String>, Option<Vec<String>>
     Some((banned, allowed))
 }
 
-/// Whether a constraint names a resource, its group or its clone, or has a pattern that may match one of them.
+/// Whether a constraint names a resource, its group or its clone, or has a pattern that may match
+/// one of them.
 fn may_concern(location: Node<'_, '_>, resource: Node<'_, '_>) -> bool {
     let members = elements(location, "resource_ref").filter_map(|it| it.attribute("id"));
     let named: Vec<&str> = members.chain(location.attribute("rsc")).collect();
@@ -201,7 +206,8 @@ fn may_concern(location: Node<'_, '_>, resource: Node<'_, '_>) -> bool {
     ids.any(|id| named.contains(&id) || pattern.is_some_and(|it| may_match(it, id)))
 }
 
-/// Whether a name has the text with which a regular expression begins. Pacemaker inverts one that begins with `!`.
+/// Whether a name has the text with which a regular expression begins. Pacemaker inverts one that
+/// begins with `!`.
 fn may_match(pattern: &str, name: &str) -> bool {
     if pattern.contains('|') {
         return true;
@@ -220,7 +226,8 @@ fn may_match(pattern: &str, name: &str) -> bool {
     }
 }
 
-/// Whether a constraint can give a negative score, which disables a device. A rule can take its score from an attribute.
+/// Whether a constraint can give a negative score, which disables a device. A rule can take its
+/// score from an attribute.
 fn may_ban(location: Node<'_, '_>) -> bool {
     let rules = location.children().filter(|it| it.has_tag_name("rule"));
     let mut scores = rules.map(|rule| rule.attribute("score"));

@@ -1,7 +1,8 @@
 //! This node and its cluster as they run, in one value.
 //!
-//! The commands and the diagnosis share it. A look changes nothing and never fails: a fact that cannot be read is
-//! [`Unknown`], which is not the same as "no". The commands decide from the value alone.
+//! The commands and the diagnosis share it. A look changes nothing and never fails: a fact that
+//! cannot be read is [`Unknown`], which is not the same as "no". The commands decide from the value
+//! alone.
 //!
 //! ```text
 //! conf       corosync.conf as the daemon parses it, and the file that Proxmox VE shares
@@ -109,7 +110,8 @@ impl Site {
         }
     }
 
-    /// Leaves the fence devices unknown, because Pacemaker may be slow. Also returns why the daemon has sent no report.
+    /// Leaves the fence devices unknown, because Pacemaker may be slow. Also returns why the daemon
+    /// has sent no report.
     pub(crate) fn look_without_pacemaker(
         socket: &Path,
         votequorum: Votequorum,
@@ -180,7 +182,8 @@ impl<'a> Node<'a> {
         self.corosync.map(|corosync| &corosync.view)
     }
 
-    /// Returns the configured nodes that are not in this partition. Empty while corosync does not run.
+    /// Returns the configured nodes that are not in this partition. Empty while corosync does not
+    /// run.
     pub(crate) fn absent(self) -> Vec<NodeId> {
         self.select(|view, node| !view.is_member(node))
     }
@@ -192,7 +195,8 @@ impl<'a> Node<'a> {
 
     /// Returns the other nodes of this partition that have not run `join`.
     pub(crate) fn peers_without_device(self) -> Vec<NodeId> {
-        // A failed start of the C program leaves a registration. Only a daemon that waits can tell it from a real one.
+        // A failed start of the C program leaves a registration. Only a daemon that waits can tell
+        // it from a real one.
         let awaited = self.site.daemon.report().map_or(Vec::new(), not_joined);
         self.select(|view, node| {
             let has_device = view.is_device_registered(node) && !awaited.contains(&node);
@@ -221,9 +225,11 @@ impl<'a> Node<'a> {
         self.peers().iter().any(|peer| alive.contains(peer))
     }
 
-    /// Returns the settings of the device in the file, but with the arbiters of the daemon, or else those that corosync has loaded.
+    /// Returns the settings of the device in the file, but with the arbiters of the daemon, or else
+    /// those that corosync has loaded.
     ///
-    /// Other arbiters in the file are only a wish, of an interrupted command or of an editor. A reload does not move the daemon.
+    /// Other arbiters in the file are only a wish, of an interrupted command or of an editor. A
+    /// reload does not move the daemon.
     pub(crate) fn present_device(self) -> anyhow::Result<ClientConfig> {
         let daemon = &self.site.daemon;
         let with = |arbiters: Option<(Vec<String>, u16)>| {
@@ -255,7 +261,8 @@ impl<'a> Node<'a> {
             .is_some_and(|corosync| corosync.is_alone() && corosync.has_other_name(&self.conf.text))
     }
 
-    /// Whether this node has worked with the device in its file. It must then vote also while another node is down.
+    /// Whether this node has worked with the device in its file. It must then vote also while
+    /// another node is down.
     pub(crate) fn has_used_device(self) -> bool {
         let daemon = &self.site.daemon;
         let has_run =
@@ -264,7 +271,8 @@ impl<'a> Node<'a> {
             && (daemon.waits_for_change || has_run && !daemon.is_joining())
     }
 
-    /// Whether the first vote of this node must wait for the other nodes, but nothing holds it back yet.
+    /// Whether the first vote of this node must wait for the other nodes, but nothing holds it back
+    /// yet.
     pub(crate) fn lacks_first_wait(self) -> bool {
         let daemon = &self.site.daemon;
         !self.has_used_device() && (!daemon.is_joining() || daemon.waits_for_change)
@@ -272,13 +280,15 @@ impl<'a> Node<'a> {
 
     /// Whether the cluster may have run without a device since the last vote of this node.
     ///
-    /// Cluster tools and editors remove a device without deleting the stored arbiters. They disable the daemon.
+    /// Cluster tools and editors remove a device without deleting the stored arbiters. They disable
+    /// the daemon.
     fn may_have_removed_device(self) -> bool {
         let is_enabled = matches!(self.site.daemon.start, Ok(Start::Together | Start::AtBoot));
         !self.has_working_peer() && (!is_enabled || !self.peers().is_empty())
     }
 
-    /// Whether the device can make a minority quorate. corosync may still run with one that an editor has removed.
+    /// Whether the device can make a minority quorate. corosync may still run with one that an
+    /// editor has removed.
     pub(crate) fn lets_minority_win(self) -> bool {
         let has_other_algorithm = |it: &Corosync| {
             let algorithm = it.key("quorum.device.net.algorithm");
@@ -289,7 +299,8 @@ impl<'a> Node<'a> {
                 && self.conf.text.votes().node_votes() > 2
     }
 
-    /// Whether a `join` has begun on this node, and no node of this partition has got the vote since.
+    /// Whether a `join` has begun on this node, and no node of this partition has got the vote
+    /// since.
     pub(crate) fn is_join_unfinished(self) -> bool {
         self.site.daemon.is_joining() && self.select(QuorumView::has_vote).is_empty()
     }

@@ -1,4 +1,5 @@
-//! The settings with which Pacemaker can defeat the vote: its quorum policy, fencing, and standby. Resources are not read.
+//! The settings with which Pacemaker can defeat the vote: its quorum policy, fencing, and standby.
+//! Resources are not read.
 
 use super::{Known, Unknown};
 use libqdevice::base::NodeId;
@@ -62,7 +63,8 @@ impl Pacemaker {
     }
 }
 
-/// Whether `cibadmin` has found no Pacemaker, as while its unit starts or fails again and again. Another user may only lack the right.
+/// Whether `cibadmin` has found no Pacemaker, as while its unit starts or fails again and again.
+/// Another user may only lack the right.
 fn is_unreachable(output: &Output) -> bool {
     // `CRM_EX_DISCONNECT` of Pacemaker.
     output.status.code() == Some(102) && rustix::process::geteuid().is_root()

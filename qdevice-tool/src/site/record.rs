@@ -5,7 +5,8 @@ use libqdevice::base::ClusterName;
 use libqdevice::client::{CmapSnapshot, LastServers};
 use std::path::Path;
 
-/// Reads the file. Like the daemon, ignores the record of another cluster, or of a node with other addresses.
+/// Reads the file. Like the daemon, ignores the record of another cluster, or of a node with other
+/// addresses.
 pub(super) fn read(
     file: &Path,
     cluster: &ClusterName,

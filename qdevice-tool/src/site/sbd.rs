@@ -1,8 +1,9 @@
 //! sbd, which resets this node when it does not trust the quorum. [sbd: src/sbd-cluster.c]
 //!
-//! sbd reads its file only when it starts, and then overwrites its command line and environment. So the file shows the
-//! timeout of the running sbd only if it has not changed since. With a disk, the timeout is in the header of that disk.
-//! sbd keeps the timeout of its start there too, although it restarts the watcher of a disk whose header has changed.
+//! sbd reads its file only when it starts, and then overwrites its command line and environment. So
+//! the file shows the timeout of the running sbd only if it has not changed since. With a disk, the
+//! timeout is in the header of that disk. sbd keeps the timeout of its start there too, although it
+//! restarts the watcher of a disk whose header has changed.
 
 use super::{Known, Unknown};
 use libqdevice::io::option_files::{last_value, words};
@@ -33,7 +34,8 @@ impl Default for SbdFiles {
     }
 }
 
-/// Returns the file of sbd on this distribution. sbd ignores a file in the place of another distribution.
+/// Returns the file of sbd on this distribution. sbd ignores a file in the place of another
+/// distribution.
 fn conf_file(etc: &Path) -> PathBuf {
     let is_debian = etc.join("debian_version").exists();
     etc.join(if is_debian {
@@ -49,7 +51,8 @@ pub(crate) struct Sbd {
     pub(crate) file: PathBuf,
     /// Watchdog of the sbd that runs. `None` if none does.
     pub(crate) running: Option<Known<Watchdog>>,
-    /// Whether `running` is unknown only because the file was written after the start of sbd. That is not a sign of a fault.
+    /// Whether `running` is unknown only because the file was written after the start of sbd. That
+    /// is not a sign of a fault.
     pub(crate) is_file_newer: bool,
     /// Watchdog after the next start.
     pub(crate) configured: Known<Watchdog>,
@@ -135,7 +138,8 @@ fn time_of_change(file: &Metadata) -> (i64, i64) {
     (file.ctime(), file.ctime_nsec())
 }
 
-/// Whether a symbolic link on the way to a file is newer than a time. The file must exist, so that the links have no loop.
+/// Whether a symbolic link on the way to a file is newer than a time. The file must exist, so that
+/// the links have no loop.
 fn has_link_since(file: &Path, since: (i64, i64)) -> bool {
     file.ancestors().any(|link| {
         let (Ok(target), Ok(own)) = (fs::read_link(link), fs::symlink_metadata(link)) else {
@@ -177,7 +181,8 @@ fn of_header(disk: &str, header: &str) -> Known<Watchdog> {
     }
 }
 
-/// Returns the shortest watchdog of the disks in this file, or `None` without a disk. sbd takes that of the first disk that answers.
+/// Returns the shortest watchdog of the disks in this file, or `None` without a disk. sbd takes
+/// that of the first disk that answers.
 fn of_disks(text: &str, read: impl Fn(&str) -> Known<Watchdog>) -> Option<Known<Watchdog>> {
     let mut lists = options(text, 'd');
     if lists.is_empty() {
@@ -190,7 +195,8 @@ fn of_disks(text: &str, read: impl Fn(&str) -> Known<Watchdog>) -> Option<Known<
     Some(first.map(|first| watchdogs.flatten().fold(first, shorter)))
 }
 
-/// Returns the watchdog with which sbd starts from this file. Options in `SBD_OPTS` replace the variables.
+/// Returns the watchdog with which sbd starts from this file. Options in `SBD_OPTS` replace the
+/// variables.
 fn configured(text: &str) -> Known<Watchdog> {
     if let Some(watchdog) = of_disks(text, |disk| of_header(disk, &header(disk)?)) {
         return watchdog;
@@ -239,7 +245,8 @@ fn variable(text: &str, name: &str) -> Option<String> {
     Some(String::from_utf8_lossy(&value).trim().to_owned())
 }
 
-/// Returns the value of each occurrence of an option in `SBD_OPTS`, as `getopt` finds them. A flag has an empty value.
+/// Returns the value of each occurrence of an option in `SBD_OPTS`, as `getopt` finds them. A flag
+/// has an empty value.
 fn options(text: &str, wanted: char) -> Vec<String> {
     let line = words(&last_value(text.as_bytes(), "SBD_OPTS").unwrap_or_default());
     // They are parts of a text, so all of them are UTF-8.
@@ -271,7 +278,8 @@ const OPTIONS_WITH_VALUE: &str = "Cwdnp12345tIFSsr";
 /// Watchdog timeout of an sbd without a setting.
 const DEFAULT_SECONDS: u64 = 5;
 
-/// sbd starts its first watchers at once. A watcher sleeps for at least this time before it notices a new header and is replaced.
+/// sbd starts its first watchers at once. A watcher sleeps for at least this time before it notices
+/// a new header and is replaced.
 const FIRST_WATCHERS: Duration = Duration::from_secs(1);
 
 #[cfg(test)]

@@ -17,9 +17,11 @@ impl Corosync {
         self.keys_to_load(conf).is_empty()
     }
 
-    /// Returns the keys around the device that differ, in the order in which corosync can take them one by one.
+    /// Returns the keys around the device that differ, in the order in which corosync can take them
+    /// one by one.
     ///
-    /// `model` switches the device on and off. So no state in between has half a device, or a device beside `two_node`.
+    /// `model` switches the device on and off. So no state in between has half a device, or a
+    /// device beside `two_node`.
     pub(crate) fn keys_to_load(&self, conf: &CorosyncConf) -> Vec<String> {
         let mut keys = self.differences(conf);
         keys.retain(|key| concerns_device(key));
@@ -37,15 +39,17 @@ impl Corosync {
         keys
     }
 
-    /// Whether corosync has a key of a device that this file does not have, also after an interrupted removal.
+    /// Whether corosync has a key of a device that this file does not have, also after an
+    /// interrupted removal.
     pub(crate) fn has_rest_of_device(&self, conf: &CorosyncConf) -> bool {
         !conf.has_device() && !self.other_device_keys(conf).is_empty()
     }
 
     /// Returns the keys of these sections that someone has edited in the file, but not loaded.
     ///
-    /// Leaves out what a command may have written before an interruption, because the next command finishes that.
-    /// Also leaves out `two_node`, which crmsh writes without a reload. Each command decides about that key itself.
+    /// Leaves out what a command may have written before an interruption, because the next command
+    /// finishes that. Also leaves out `two_node`, which crmsh writes without a reload. Each command
+    /// decides about that key itself.
     pub(crate) fn unloaded_edits(&self, conf: &CorosyncConf, sections: &[&str]) -> Vec<String> {
         let changes_device =
             conf.has_device() != self.has_device() || self.has_rest_of_device(conf);
@@ -102,7 +106,8 @@ const ARBITER_KEYS: [&str; 4] = [
 /// Keys of the node list that corosync adds if the file lacks them. [C: exec/totemconfig.c]
 const FILLED_IN: [&str; 4] = ["local_node_pos", "name", "nodeid", "ring0_addr"];
 
-/// Beginnings of keys that only a start of corosync reads, or that cmap stores in another form than the file.
+/// Beginnings of keys that only a start of corosync reads, or that cmap stores in another form than
+/// the file.
 const NOT_COMPARED: [&str; 9] = [
     "quorum.allow_downscale",
     "quorum.auto_tie_breaker",

@@ -1,6 +1,7 @@
 //! Interface to the local corosync.
 //!
-//! [`Corosync`] is the trait the daemon uses, [`Library`] its real implementation. Tests use a fake.
+//! [`Corosync`] is the trait the daemon uses, [`Library`] its real implementation. Tests use a
+//! fake.
 
 mod error;
 #[expect(unsafe_code, reason = "the libraries of corosync are C")]
@@ -20,8 +21,9 @@ use std::future::Future;
 
 /// Interface to the local corosync.
 ///
-/// Calls to votequorum return within milliseconds, except for the registration at startup. Calls that read the configuration can take half a minute during a membership change, but
-/// never delay the vote.
+/// Calls to votequorum return within milliseconds, except for the registration at startup. Calls
+/// that read the configuration can take half a minute during a membership change, but never delay
+/// the vote.
 pub trait Corosync {
     /// Returns all cmap keys used by the daemon.
     fn snapshot(&mut self) -> impl Future<Output = Result<CmapSnapshot, CsError>>;
@@ -38,8 +40,8 @@ pub trait Corosync {
     /// Clears the previous process's vote without a poll, by registering the device again.
     fn end_old_vote(&mut self) -> impl Future<Output = Result<(), RegisterFault>>;
 
-    /// Configures votequorum's "master wins" flag. With [`MasterWins::On`], a partition that has the device's vote is quorate even without a
-    /// majority.
+    /// Configures votequorum's "master wins" flag. With [`MasterWins::On`], a partition that has
+    /// the device's vote is quorate even without a majority.
     fn set_master_wins(
         &mut self,
         master_wins: MasterWins,
@@ -48,13 +50,15 @@ pub trait Corosync {
     /// Returns the votes of these nodes and of their devices.
     fn vote_facts(&mut self, nodes: Vec<NodeId>) -> impl Future<Output = VoteFacts>;
 
-    /// Returns the state of the quorum device on each of `nodes`. A node is omitted if votequorum returns no information about it.
+    /// Returns the state of the quorum device on each of `nodes`. A node is omitted if votequorum
+    /// returns no information about it.
     fn devices(&mut self, nodes: Vec<NodeId>) -> impl Future<Output = Result<Devices, CsError>>;
 
     /// Casts or withholds the vote. The call also tells votequorum that the device is alive.
     ///
-    /// If the call succeeds, votequorum has accepted the poll. If votequorum has lost the device, the call fails with [`CsError::TRY_AGAIN`]
-    /// until the device has been registered again in the background.
+    /// If the call succeeds, votequorum has accepted the poll. If votequorum has lost the device,
+    /// the call fails with [`CsError::TRY_AGAIN`] until the device has been registered again in the
+    /// background.
     fn cast(&mut self, poll: Poll) -> impl Future<Output = Result<(), CsError>>;
 
     /// Repeats the last [`cast`](Self::cast) without waiting for its result.
@@ -63,10 +67,12 @@ pub trait Corosync {
 
     /// Returns the result of the last [`cast_again`](Self::cast_again).
     ///
-    /// Returns `Ok` if no result is pending, or if [`cast`](Self::cast) has been called in the meantime.
+    /// Returns `Ok` if no result is pending, or if [`cast`](Self::cast) has been called in the
+    /// meantime.
     fn settle(&mut self) -> impl Future<Output = Result<(), CsError>>;
 
-    /// Tells votequorum to stop waiting for all nodes. Does not wait for corosync, and only logs a failure.
+    /// Tells votequorum to stop waiting for all nodes. Does not wait for corosync, and only logs a
+    /// failure.
     fn cancel_wait_for_all(&mut self);
 
     /// Sets the device's status text, if corosync supports one. An empty string removes the text.
@@ -74,7 +80,8 @@ pub trait Corosync {
     /// Does not wait for corosync. Errors are ignored, because they do not affect the vote.
     fn set_text(&mut self, text: String);
 
-    /// Joins the process group of the daemons, and starts to report [`Event::Group`] and [`Event::Announced`].
+    /// Joins the process group of the daemons, and starts to report [`Event::Group`] and
+    /// [`Event::Announced`].
     ///
     /// Does not wait for corosync. A failure is only logged.
     fn join_group(&mut self);
@@ -85,7 +92,8 @@ pub trait Corosync {
     /// Returns the next event. Cancel safe.
     fn next_event(&mut self) -> impl Future<Output = Event>;
 
-    /// Waits until corosync has answered any registration that was started in the background. Exiting before that can crash corosync.
+    /// Waits until corosync has answered any registration that was started in the background.
+    /// Exiting before that can crash corosync.
     fn finish_registration(&mut self) -> impl Future<Output = ()> {
         async {}
     }
@@ -113,7 +121,8 @@ pub struct Devices {
 /// Arguments of `votequorum_qdevice_poll`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Poll {
-    /// Id of the ring in which the vote is cast. votequorum rejects a poll for any ring but the current one.
+    /// Id of the ring in which the vote is cast. votequorum rejects a poll for any ring but the
+    /// current one.
     pub ring: RingId,
     /// Whether the device votes for this partition.
     pub vote: bool,
@@ -122,7 +131,8 @@ pub struct Poll {
 /// Event reported by corosync.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Event {
-    /// Current state of votequorum. The state is read whenever notifications arrive, and this event is delivered ahead of those notifications.
+    /// Current state of votequorum. The state is read whenever notifications arrive, and this event
+    /// is delivered ahead of those notifications.
     Votequorum(RunningVotes),
     /// A new membership is being formed. votequorum waits for the device's vote.
     Membership {
@@ -136,15 +146,18 @@ pub enum Event {
         nodes: NodeList,
     },
     ExpectedVotes(u32),
-    /// Whether votequorum is currently waiting for all nodes. If `wait_for_all` is enabled, this event is sent at startup and after each change.
+    /// Whether votequorum is currently waiting for all nodes. If `wait_for_all` is enabled, this
+    /// event is sent at startup and after each change.
     WaitsForAll(bool),
     /// The configuration has changed. The event contains the whole new configuration.
     Config(CmapSnapshot),
-    /// corosync keeps starting rings without completing one. This lasts until the next [`Event::Quorum`].
+    /// corosync keeps starting rings without completing one. This lasts until the next
+    /// [`Event::Quorum`].
     RingStalled,
     /// The process group has changed, and has members on these nodes.
     Group(BTreeSet<NodeId>),
-    /// The daemon on the given node has left the process group, although corosync is still running there. An [`Event::Group`] follows this event.
+    /// The daemon on the given node has left the process group, although corosync is still running
+    /// there. An [`Event::Group`] follows this event.
     DaemonEnded(NodeId),
     /// A member of the process group has sent a text.
     Announced {
@@ -202,7 +215,8 @@ pub enum RegisterFault {
     Track(#[source] CsError),
 }
 
-/// Returns a hint to append to the error message when votequorum refuses the registration. The hint is empty if the cause is unknown.
+/// Returns a hint to append to the error message when votequorum refuses the registration. The hint
+/// is empty if the cause is unknown.
 const fn conflict(error: CsError) -> &'static str {
     if error.is_access() {
         ". corosync.conf has a setting that conflicts with a quorum device, such as two_node. After a split, both halves of the \

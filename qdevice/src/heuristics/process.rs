@@ -128,8 +128,8 @@ impl Process {
                 _ = self.child_exits.recv() => {}
             }
         };
-        // Read what it wrote before it exited. Processes left behind may continue to write. `try_read` would read
-        // nothing if tokio has not noticed the text yet.
+        // Read what it wrote before it exited. Processes left behind may continue to write.
+        // `try_read` would read nothing if tokio has not noticed the text yet.
         for _ in 0..PIPE_SIZE / buffer.len() {
             match rustix::io::read(&self.stderr, &mut buffer) {
                 Ok(length) if length > 0 => lines.push(&buffer[..length]),

@@ -32,8 +32,8 @@ impl Run {
 
     /// Adds the result of a command. Returns the result of the run as soon as it is certain.
     ///
-    /// The run fails as soon as one command fails. If a command only finds the node passive, the result is undefined. The
-    /// server ranks that between pass and fail.
+    /// The run fails as soon as one command fails. If a command only finds the node passive, the
+    /// result is undefined. The server ranks that between pass and fail.
     pub(super) fn add(&mut self, command: CommandResult) -> Option<Heuristics> {
         let has_failed = !command.pass && !command.is_passive();
         self.commands.insert(command.name.clone(), Some(command));

@@ -1,7 +1,8 @@
 //! Tests with real commands.
 //!
-//! They run one at a time, because each test reaps all child processes of this program. For the same reason a test of this crate
-//! starts other processes only inside [`run_test`], before its first run.
+//! They run one at a time, because each test reaps all child processes of this program. For the
+//! same reason a test of this crate starts other processes only inside [`run_test`], before its
+//! first run.
 
 use super::*;
 use libqdevice::base::Heuristics::{Fail, Pass, Undefined};
@@ -33,7 +34,8 @@ fn run_test(test: impl AsyncFnOnce(&mut Heuristics)) {
     run_test_with(&QdeviceSettings::default(), test);
 }
 
-/// Runs a test, and ends its thread. A thread that went on could reap the commands of the next test.
+/// Runs a test, and ends its thread. A thread that went on could reap the commands of the next
+/// test.
 fn run_test_with(settings: &QdeviceSettings, test: impl AsyncFnOnce(&mut Heuristics)) {
     static LOCK: Mutex<()> = Mutex::new(());
     let _lock = LOCK.lock().unwrap_or_else(PoisonError::into_inner);

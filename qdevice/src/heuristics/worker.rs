@@ -41,7 +41,8 @@ enum Wakeup {
 
 impl WorkerLoop {
     pub(super) fn new(limits: Limits, reports: UnboundedSender<RunReport>) -> io::Result<Self> {
-        // Processes left behind by a command become children of this process, which can then reap them.
+        // Processes left behind by a command become children of this process, which can then reap
+        // them.
         set_child_subreaper(true)?;
         let (event_sender, events) = unbounded_channel();
         Ok(Self {

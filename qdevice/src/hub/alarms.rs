@@ -1,4 +1,5 @@
-//! Tracks the node's health, sends alarm mail and writes the health file. None of this affects the vote.
+//! Tracks the node's health, sends alarm mail and writes the health file. None of this affects the
+//! vote.
 
 use super::Hub;
 use crate::corosync::Corosync;
@@ -24,7 +25,8 @@ impl<C: Corosync> Hub<'_, C> {
         }
     }
 
-    /// Updates the node's health from `report`, and publishes and logs any health events that are due.
+    /// Updates the node's health from `report`, and publishes and logs any health events that are
+    /// due.
     pub(super) fn update_health(&mut self, report: &DeviceReport) {
         let now = clock::now();
         let mut is_announced = false;
@@ -38,7 +40,8 @@ impl<C: Corosync> Hub<'_, C> {
         let Some(health) = &report.health else {
             return;
         };
-        // Brief problems are normal during startup and failover, so wait for the device's timeout before logging them.
+        // Brief problems are normal during startup and failover, so wait for the device's timeout
+        // before logging them.
         let state_since = self.health_log.state_since(now, health.state);
         let settled_at = match self.node_health().steady_since() {
             Some(since) if !is_announced => {
@@ -51,7 +54,8 @@ impl<C: Corosync> Hub<'_, C> {
 
     /// Returns when the alarms need attention.
     ///
-    /// The timer has priority in the main loop, so the result is never in the past. Otherwise a fault here could stop the voting.
+    /// The timer has priority in the main loop, so the result is never in the past. Otherwise a
+    /// fault here could stop the voting.
     pub(super) fn next_alarm_check(&self) -> Option<Time> {
         let deadlines = [
             self.health_log.next_deadline(),
@@ -100,7 +104,8 @@ impl<C: Corosync> Hub<'_, C> {
 
     /// Records in the health file that the daemon is stopping cleanly.
     ///
-    /// This waits only briefly for the write. If the disk is slow, the main loop resumes and keeps voting until the write has finished.
+    /// This waits only briefly for the write. If the disk is slow, the main loop resumes and keeps
+    /// voting until the write has finished.
     pub(super) async fn record_stop(&mut self) {
         self.is_stopping = true;
         disk_work::begin_stop();
@@ -115,7 +120,8 @@ impl<C: Corosync> Hub<'_, C> {
         }
     }
 
-    /// Whether the device is being removed while an alarm is open, so that no later process could send the all-clear.
+    /// Whether the device is being removed while an alarm is open, so that no later process could
+    /// send the all-clear.
     pub(crate) fn has_alarms_to_close(&self) -> bool {
         let has_alarm = self.event_publisher.builder().health_level() > HealthLevel::Ok;
         self.is_removed && (has_alarm || self.event_publisher.outbox().is_unfinished())
@@ -147,7 +153,8 @@ impl<C: Corosync> Hub<'_, C> {
 
 const SHORTEST_PAUSE: Millis = Millis(10);
 
-/// How long a stopping daemon waits for the health file to be written before it resumes the main loop.
+/// How long a stopping daemon waits for the health file to be written before it resumes the main
+/// loop.
 const USUAL_WRITE: Duration = Duration::from_millis(50);
 
 /// Longest wait for the last mail. Without DNS, Exim needs 6 s to accept one.

@@ -76,7 +76,8 @@ pub(crate) struct Hub<'a, C> {
     pub(crate) watchdog: Watchdog,
     pub(crate) debug: DebugSwitch<'a>,
     pub(crate) settings: &'a QdeviceSettings,
-    /// Handle for notifying the parent process that the daemon is ready. `None` once the notification has been sent.
+    /// Handle for notifying the parent process that the daemon is ready. `None` once the
+    /// notification has been sent.
     pub(crate) readiness: &'a mut Option<Readiness>,
     /// New configuration while its host names are being resolved.
     pub(crate) resolving: Option<Pin<Box<dyn Future<Output = CmapSnapshot>>>>,
@@ -93,7 +94,8 @@ pub(crate) enum Ended {
     Unregistered,
     /// A restart was requested. The next process takes over this vote.
     Restarting(LeftVote),
-    /// A restart was requested during startup. Any vote of the previous process stays in votequorum.
+    /// A restart was requested during startup. Any vote of the previous process stays in
+    /// votequorum.
     RestartingEarly,
     /// A fatal error, which was logged.
     Failed,
@@ -108,7 +110,8 @@ enum Wakeup {
     Corosync(CorosyncEvent),
     Resolved(CmapSnapshot),
     Ipc(IpcEvent),
-    /// The tool that requested a takeover or a forced vote has disconnected. The contained event tells the node to cancel the request.
+    /// The tool that requested a takeover or a forced vote has disconnected. The contained event
+    /// tells the node to cancel the request.
     OrderEnded(Event),
     Link(usize, FromLink),
     Keys(Connector),
@@ -208,9 +211,11 @@ impl<C: Corosync> Hub<'_, C> {
         }
     }
 
-    /// Waits for the next event. Messages from the servers have the lowest priority, so that they cannot delay other events.
+    /// Waits for the next event. Messages from the servers have the lowest priority, so that they
+    /// cannot delay other events.
     async fn next(&mut self) -> Wakeup {
-        // We use our own timer, because those of the runtime would wake the process more often than needed.
+        // We use our own timer, because those of the runtime would wake the process more often than
+        // needed.
         let deadlines = [
             self.node.next_deadline(),
             self.watchdog.next(),
@@ -261,7 +266,8 @@ impl<C: Corosync> Hub<'_, C> {
         self.handle_for(0, event).await
     }
 
-    /// Handles an event. For a connection event, `server` is the index of the server. For all other events, `server` is ignored.
+    /// Handles an event. For a connection event, `server` is the index of the server. For all other
+    /// events, `server` is ignored.
     async fn handle_for(&mut self, server: usize, event: Event) -> Option<Ended> {
         let mut actions = self.settle().await;
         self.decide(server, event, &mut actions);
@@ -280,7 +286,8 @@ impl<C: Corosync> Hub<'_, C> {
         }
     }
 
-    /// Collects the result of the last poll that was sent in the background. If the poll failed, notifies the node and returns the resulting actions.
+    /// Collects the result of the last poll that was sent in the background. If the poll failed,
+    /// notifies the node and returns the resulting actions.
     async fn settle(&mut self) -> Vec<(usize, Action)> {
         let mut actions = Vec::new();
         let settled = wait_for(&mut self.signals, self.corosync.settle()).await;
@@ -290,10 +297,12 @@ impl<C: Corosync> Hub<'_, C> {
         actions
     }
 
-    /// Performs the actions in order. If an action fails or produces a result, the node is notified, and its follow-up actions are performed too.
+    /// Performs the actions in order. If an action fails or produces a result, the node is
+    /// notified, and its follow-up actions are performed too.
     ///
-    /// A poll can fail because corosync is busy, because the ring has changed, or with a fatal error. The vote may then still be in effect, so
-    /// the node must not release its grants. Any confirmations and goodbye messages that follow a failed poll are therefore discarded.
+    /// A poll can fail because corosync is busy, because the ring has changed, or with a fatal
+    /// error. The vote may then still be in effect, so the node must not release its grants. Any
+    /// confirmations and goodbye messages that follow a failed poll are therefore discarded.
     async fn perform(&mut self, actions: Vec<(usize, Action)>) -> Option<Ended> {
         let mut failures = VecDeque::new();
         let mut actions = actions;
@@ -320,8 +329,9 @@ impl<C: Corosync> Hub<'_, C> {
 
     /// Whether the decision to cast this vote is too old.
     ///
-    /// If the process was suspended after the decision, the server may have given the vote to another partition in the meantime. The node must
-    /// then check its leases again before it polls.
+    /// If the process was suspended after the decision, the server may have given the vote to
+    /// another partition in the meantime. The node must then check its leases again before it
+    /// polls.
     fn is_outdated(&self, poll: Poll) -> bool {
         poll.vote && clock::now().since(self.decided_at) > MAX_CAST_DELAY
     }
@@ -452,8 +462,8 @@ fn discard_link_events(failures: &mut VecDeque<(usize, Event)>, server: usize) {
 
 /// Maximum time between deciding to cast the vote and polling votequorum, in milliseconds.
 ///
-/// This delay and the delay inside corosync must together stay within 6 % of `timeout`, or 600 ms by default. See the lease inequality in
-/// docs/design/safety.md.
+/// This delay and the delay inside corosync must together stay within 6 % of `timeout`, or 600 ms
+/// by default. See the lease inequality in docs/design/safety.md.
 const MAX_CAST_DELAY: u64 = 250;
 
 /// Waits for a reply from corosync. The wait only times out if a shutdown has been requested.

@@ -15,7 +15,8 @@ use libqdevice::notify::lines;
 use libqdevice::report::Health;
 use tokio::sync::mpsc;
 
-/// Connection to the tool that last requested a takeover or a forced vote. The connection is only kept open to detect when the tool exits.
+/// Connection to the tool that last requested a takeover or a forced vote. The connection is only
+/// kept open to detect when the tool exits.
 #[derive(Debug, Default)]
 pub(crate) struct Order(Option<mpsc::Sender<String>>);
 
@@ -49,8 +50,8 @@ impl<C: Corosync> Hub<'_, C> {
         self.event_publisher.builder_mut().node_health_mut()
     }
 
-    /// Updates the log, the published health state and the service manager's status line. While the node is joining, the status line shows what
-    /// the node is waiting for.
+    /// Updates the log, the published health state and the service manager's status line. While the
+    /// node is joining, the status line shows what the node is waiting for.
     pub(super) fn show_state(&mut self) {
         if self.idle.lasts(clock::now()) {
             return feed_watchdog(&mut self.watchdog, &self.node);
@@ -70,7 +71,8 @@ impl<C: Corosync> Hub<'_, C> {
         }
     }
 
-    /// Handles a request from D-Bus. The caller may no longer be waiting, so errors from sending the reply are ignored.
+    /// Handles a request from D-Bus. The caller may no longer be waiting, so errors from sending
+    /// the reply are ignored.
     pub(super) async fn on_request(&mut self, request: HubRequest) -> Option<Ended> {
         match request {
             HubRequest::Report(answer) => {

@@ -35,7 +35,8 @@ pub(super) fn check(server: &ServerReport, clusters: &[ClusterReport]) -> Vec<Fi
     findings
 }
 
-/// Finds what keeps a cluster from its quorum, or from surviving the next failure. The most urgent problem comes first.
+/// Finds what keeps a cluster from its quorum, or from surviving the next failure. The most urgent
+/// problem comes first.
 pub(super) fn problems(cluster: &ClusterReport, verdict: &Verdict) -> Vec<Finding> {
     let found = ClusterDiagnosis::of(cluster);
     let absent = match earlier_server(cluster).or_else(|| joining(cluster)) {

@@ -164,7 +164,8 @@ mod tests {
         let name = program.file_name().unwrap().to_str().unwrap().get(..15);
         let output = apply(finding.remedy.as_deref());
         assert!(output.contains(name.unwrap()), "{output}");
-        // Port 0 is always free. The listener's port is not, because a child of another test may have inherited it.
+        // Port 0 is always free. The listener's port is not, because a child of another test may
+        // have inherited it.
         let remedy = check_daemon(&down, 0).remedy.unwrap();
         assert!(remedy.contains("start corosync-qnetd "), "{remedy}");
     }

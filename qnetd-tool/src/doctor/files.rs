@@ -61,7 +61,8 @@ pub(super) fn check_access(database: &Path, user: (u32, u32)) -> Option<Finding>
     ))
 }
 
-/// Checks that the daemon's user can answer the tokens. Unlike the keys, they cannot be shared with a group.
+/// Checks that the daemon's user can answer the tokens. Unlike the keys, they cannot be shared with
+/// a group.
 pub(super) fn check_tokens(database: &Path, user: (u32, u32)) -> Option<Finding> {
     let file = database.join(OpenTokens::FILE);
     let dir = file.parent()?;
@@ -95,7 +96,8 @@ pub(super) fn check_tokens(database: &Path, user: (u32, u32)) -> Option<Finding>
     ))
 }
 
-/// Finds a read-only file system. The mounts of the daemon's process decide, because this tool may run in a sandbox.
+/// Finds a read-only file system. The mounts of the daemon's process decide, because this tool may
+/// run in a sandbox.
 pub(super) fn check_read_only(dir: &Path, process: Option<i32>) -> Option<Finding> {
     let of_daemon =
         process.and_then(|id| statvfs(format!("/proc/{id}/root{}", dir.display())).ok());
@@ -150,7 +152,8 @@ pub(super) fn check_state(dir: &Path, user: Option<(u32, u32)>) -> Finding {
     }
 }
 
-/// Returns the fix that makes a user the owner of a directory. Without a slash behind a link, chown would change only the link.
+/// Returns the fix that makes a user the owner of a directory. Without a slash behind a link, chown
+/// would change only the link.
 fn give_to((user, _): (u32, u32), dir: &Path) -> Fix {
     let slash = if dir.is_symlink() { "/" } else { "" };
     let dir = shell_word(&format!("{}{slash}", dir.display()));

@@ -1,6 +1,7 @@
 //! The diagnosis of the server on this host, and of its clusters.
 //!
-//! `doctor` shows all findings, `status` the verdicts and the worst findings, and `metrics` the verdicts.
+//! `doctor` shows all findings, `status` the verdicts and the worst findings, and `metrics` the
+//! verdicts.
 //!
 //! ```text
 //! daemon        checks that the daemon runs, and its options
@@ -102,8 +103,8 @@ pub(crate) struct Diagnosis {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Checks {
     All,
-    /// Without the clock, the firewall and the certificates of the clusters. `status` does not show their findings, and they
-    /// are slow.
+    /// Without the clock, the firewall and the certificates of the clusters. `status` does not show
+    /// their findings, and they are slow.
     OfStatus,
 }
 
@@ -127,7 +128,8 @@ impl ClusterDiagnosis {
 }
 
 impl Diagnosis {
-    /// Returns the worst problem of the server that costs a vote: now, or after a failure or a reboot.
+    /// Returns the worst problem of the server that costs a vote: now, or after a failure or a
+    /// reboot.
     pub(crate) fn worst_risk(&self) -> Option<&Finding> {
         let risks = [Code::EarlyHandover, Code::NotEnabled, Code::RestartDaemon];
         let findings = self.findings.iter();
@@ -307,7 +309,8 @@ fn families_in_use(clusters: &[ClusterReport]) -> BTreeSet<Family> {
         .collect()
 }
 
-/// Returns the user and group of a daemon that does not run. Without systemd, these are the owners of its directory.
+/// Returns the user and group of a daemon that does not run. Without systemd, these are the owners
+/// of its directory.
 fn next_user(database: &Path) -> Option<(u32, u32)> {
     QNETD.user().or_else(|| {
         let home = fs::metadata(database.parent()?).ok()?;
@@ -333,7 +336,8 @@ fn check_certificates(places: &Places, checks: Checks) -> Vec<Finding> {
     let database = places.database.to_string_lossy();
     let certificates = ServerCertificates::at(places.database.clone());
     let checked = match checks {
-        // With many clusters this can be late, and the findings about the files must not wait for it.
+        // With many clusters this can be late, and the findings about the files must not wait for
+        // it.
         Checks::All => ask(&database, move || certificates.check()).answer(),
         Checks::OfStatus => Ok(certificates.check_own_files()),
     };

@@ -1,4 +1,5 @@
-//! Finds nodes that use the key of another node, as after `crm cluster join`. Such a node cannot be revoked alone.
+//! Finds nodes that use the key of another node, as after `crm cluster join`. Such a node cannot be
+//! revoked alone.
 
 use libqdevice::base::{Fingerprint, NodeId, shell_word};
 use libqdevice::report::checks::Finding;

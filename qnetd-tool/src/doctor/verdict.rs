@@ -1,7 +1,8 @@
 //! The verdict about a cluster, as far as the server can know it.
 //!
-//! The server knows who gets its own vote. It does not know whether that vote makes a partition quorate: nodes send neither
-//! their votes, nor `expected_votes`, nor the state of their further arbiters.
+//! The server knows who gets its own vote. It does not know whether that vote makes a partition
+//! quorate: nodes send neither their votes, nor `expected_votes`, nor the state of their further
+//! arbiters.
 
 use libqdevice::base::{Algorithm, NodeId};
 use libqdevice::report::{ClusterReport, NodeReport};
@@ -10,7 +11,8 @@ use tool_common::address;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Verdict {
-    /// Whether a connected node is quorate. `None` if the daemon is of a release that does not say it.
+    /// Whether a connected node is quorate. `None` if the daemon is of a release that does not say
+    /// it.
     pub(crate) quorate: Option<bool>,
     /// Number of nodes that have the vote, and count it.
     pub(crate) holders: usize,
@@ -18,7 +20,8 @@ pub(crate) struct Verdict {
     pub(crate) local_node: Option<NodeId>,
     /// Whether this server still gives its vote to a node after any one node has failed.
     pub(crate) keeps_vote: bool,
-    /// Estimate of the quorum after that failure. Only the JSON has it, for the scripts of earlier releases.
+    /// Estimate of the quorum after that failure. Only the JSON has it, for the scripts of earlier
+    /// releases.
     pub(crate) survives_node_failure: bool,
 }
 
@@ -77,7 +80,8 @@ fn local_node(cluster: &ClusterReport, is_own: fn(IpAddr) -> bool) -> Option<Nod
 mod tests {
     use super::*;
 
-    /// Returns a cluster whose nodes all serve. The first `local` of them connect from this machine.
+    /// Returns a cluster whose nodes all serve. The first `local` of them connect from this
+    /// machine.
     fn verdict(algorithm: Algorithm, nodes: usize, local: usize) -> Verdict {
         let mut cluster = crate::fixture::list().clusters.remove(0);
         cluster.algorithm = algorithm;

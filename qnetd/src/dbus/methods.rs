@@ -106,7 +106,8 @@ impl Qnetd {
     }
 }
 
-/// Maximum length of a simulated split in bytes. Any user may request one, and the hub must not be busy with it for long.
+/// Maximum length of a simulated split in bytes. Any user may request one, and the hub must not be
+/// busy with it for long.
 const LONGEST_SPLIT: usize = 4096;
 
 fn invalid(error: impl Display) -> Error {

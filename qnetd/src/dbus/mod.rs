@@ -1,7 +1,7 @@
 //! D-Bus service `org.corosync.Qnetd1`, described in docs/reference/dbus.md and dist/dbus.
 //!
-//! The service makes no decisions. It reads the reports of the clusters when somebody asks and after events. It passes
-//! requests to the hub.
+//! The service makes no decisions. It reads the reports of the clusters when somebody asks and
+//! after events. It passes requests to the hub.
 
 mod methods;
 mod objects;

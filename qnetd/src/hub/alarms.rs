@@ -1,4 +1,5 @@
-//! Tracks the health of the clusters, sends alarm mail and writes the health file. None of this affects any vote.
+//! Tracks the health of the clusters, sends alarm mail and writes the health file. None of this
+//! affects any vote.
 
 use super::Hub;
 use crate::event_publisher;
@@ -15,8 +16,8 @@ use libqdevice::report::Moment;
 use libqdevice::server::QnetdSettings;
 
 impl Hub {
-    /// Opens the health file, and restores the known clusters and the mail state that the previous process saved. Later changes are saved to
-    /// the same file.
+    /// Opens the health file, and restores the known clusters and the mail state that the previous
+    /// process saved. Later changes are saved to the same file.
     pub(crate) fn with_health_file(mut self, settings: &QnetdSettings) -> Self {
         let (file, stored) = HealthFile::open(&settings.state_file, StoredAlarms::from_text);
         if let Some(stored) = stored {
@@ -48,8 +49,8 @@ impl Hub {
 
     /// Starts the final write of the health file, which records that the server stopped cleanly.
     ///
-    /// The file is removed from the hub and returned to the caller. This keeps the hub from starting another write, which could block the
-    /// process from exiting.
+    /// The file is removed from the hub and returned to the caller. This keeps the hub from
+    /// starting another write, which could block the process from exiting.
     pub(crate) fn take_health_file(&mut self) -> Option<HealthFile<StoredAlarms<KnownClusters>>> {
         disk_work::begin_stop();
         let file = self.health_file.take()?;
@@ -70,7 +71,8 @@ impl Hub {
         Some(earliest.max(self.health_checked_at.after(HEALTH_PAUSE)))
     }
 
-    /// Checks the health of up to [`HEALTH_CHECKS`] clusters, sends pending mail, and saves the health file if a save is due.
+    /// Checks the health of up to [`HEALTH_CHECKS`] clusters, sends pending mail, and saves the
+    /// health file if a save is due.
     pub(crate) fn check_health(&mut self, hooks: &mut HookControl) {
         let now = clock::now();
         let publisher = &mut self.event_publisher;
@@ -116,13 +118,14 @@ impl Hub {
     }
 }
 
-/// Maximum number of clusters whose health is checked in one batch. The hub cannot answer clients while a batch is running.
+/// Maximum number of clusters whose health is checked in one batch. The hub cannot answer clients
+/// while a batch is running.
 const HEALTH_CHECKS: usize = 16;
 
 const SAVE_INTERVAL: Millis = Millis(2_000);
 
-/// Shortest pause between two batches. The timer has priority in the main loop, so without this pause, a deadline that stays in the
-/// past would keep the server from answering its clients.
+/// Shortest pause between two batches. The timer has priority in the main loop, so without this
+/// pause, a deadline that stays in the past would keep the server from answering its clients.
 const HEALTH_PAUSE: Millis = Millis(2);
 
 #[cfg(test)]

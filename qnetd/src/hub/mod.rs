@@ -30,7 +30,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::sync::{Notify, Semaphore};
 
-/// Owner of the [`Server`] state machine. The hub passes every event to the server and performs the resulting actions.
+/// Owner of the [`Server`] state machine. The hub passes every event to the server and performs the
+/// resulting actions.
 ///
 /// The hub is shared by the main loop and all connection tasks, and its methods never block.
 pub(crate) struct Hub {
@@ -39,7 +40,8 @@ pub(crate) struct Hub {
     /// Connected clients. Removing one closes its connection.
     clients: BTreeMap<PeerId, Client>,
     connection_limit: ConnectionLimit,
-    /// Semaphore that limits TLS handshakes by clients that have already been admitted. A well-behaved client only starts TLS before admission.
+    /// Semaphore that limits TLS handshakes by clients that have already been admitted. A
+    /// well-behaved client only starts TLS before admission.
     late_handshakes: Arc<Semaphore>,
     quota: Quota,
     memory_budget: MemoryBudget,
@@ -63,11 +65,13 @@ pub(crate) struct Hub {
     is_health_unsaved: bool,
     health_file: Option<HealthFile<StoredAlarms<KnownClusters>>>,
     failures: Failures,
-    /// Buffer for the actions of the current event. It is empty between events, and is kept to reuse its allocation.
+    /// Buffer for the actions of the current event. It is empty between events, and is kept to
+    /// reuse its allocation.
     actions: Vec<Action>,
 }
 
-/// Shared handle to the hub. The main loop and all connection tasks run on one thread, so the lock is never contended.
+/// Shared handle to the hub. The main loop and all connection tasks run on one thread, so the lock
+/// is never contended.
 #[derive(Clone)]
 pub(crate) struct SharedHub(Arc<Mutex<Hub>>);
 
@@ -77,7 +81,8 @@ struct Client {
     /// Source address, or the /64 network of an IPv6 address.
     network: IpAddr,
     token_bucket: TokenBucket,
-    /// The client's slot in the [`ConnectionLimit`]. The slot is released when the client is admitted to a cluster.
+    /// The client's slot in the [`ConnectionLimit`]. The slot is released when the client is
+    /// admitted to a cluster.
     slot: Option<connection_limit::Slot>,
 }
 
@@ -90,7 +95,8 @@ pub(crate) struct Admitted {
     pub(crate) memory: MemoryShare,
     /// Service that takes over the connection if the client asks to join with a token.
     ///
-    /// Only the client's first message can be a join request, so this field is set to `None` afterwards. It is always `None` if TLS is disabled.
+    /// Only the client's first message can be a join request, so this field is set to `None`
+    /// afterwards. It is always `None` if TLS is disabled.
     pub(crate) joins: Option<Arc<Joins>>,
 }
 
@@ -114,7 +120,8 @@ impl SharedHub {
 impl Hub {
     /// Creates a hub without clients.
     ///
-    /// `descriptors` is the maximum number of open files. `joins` is the service for nodes that join with a token.
+    /// `descriptors` is the maximum number of open files. `joins` is the service for nodes that
+    /// join with a token.
     pub(crate) fn new(
         server: Server,
         settings: &QnetdSettings,
@@ -236,7 +243,8 @@ impl Hub {
 
     /// Handles a message from a client. `bytes` is the size of the message.
     ///
-    /// If the client has exceeded its rate limit, returns how long the caller must wait before reading the next message.
+    /// If the client has exceeded its rate limit, returns how long the caller must wait before
+    /// reading the next message.
     pub(crate) fn receive(
         &mut self,
         peer: PeerId,
@@ -288,7 +296,8 @@ impl Hub {
         })
     }
 
-    /// Returns when to call [`handle_timeout`](Self::handle_timeout). If an event brings this time forward, the hub signals [`Self::earlier`].
+    /// Returns when to call [`handle_timeout`](Self::handle_timeout). If an event brings this time
+    /// forward, the hub signals [`Self::earlier`].
     pub(crate) fn set_alarm(&mut self) -> Option<Time> {
         self.alarm = self.next_alarm();
         self.alarm
@@ -322,8 +331,8 @@ impl Hub {
         }
     }
 
-    /// Calls `decide` to collect actions from the server, and performs them in order. If an action fails, the server is notified, and its
-    /// follow-up actions are performed too.
+    /// Calls `decide` to collect actions from the server, and performs them in order. If an action
+    /// fails, the server is notified, and its follow-up actions are performed too.
     pub(crate) fn perform(&mut self, decide: impl FnOnce(&mut Server, Time, &mut Vec<Action>)) {
         let mut actions = take(&mut self.actions);
         let now = clock::now();
@@ -353,7 +362,8 @@ impl Hub {
             Action::Tell(notice) => {
                 let (level, facts) = notice.facts();
                 match facts.node_name {
-                    // Append the name, so that scripts that search for the C program's message still match.
+                    // Append the name, so that scripts that search for the C program's message
+                    // still match.
                     Some(name) => tell_of(level, &facts, &format_args!("{notice} (name {name})")),
                     None => tell_of(level, &facts, &notice),
                 }
@@ -381,7 +391,8 @@ impl Hub {
         None
     }
 
-    /// Queues a message without blocking. Fails if the message is too long or the connection's queue is full.
+    /// Queues a message without blocking. Fails if the message is too long or the connection's
+    /// queue is full.
     fn send(&mut self, peer: PeerId, message: &Message) -> Option<Event> {
         let client = self.clients.get(&peer)?;
         let sent = match message.encode(self.limits.send) {
@@ -403,7 +414,8 @@ pub(crate) fn address_text(from: SocketAddr) -> String {
 /// Maximum number of TLS handshakes of admitted clients.
 const LATE_HANDSHAKES: usize = 16;
 
-/// Capacity that the action buffer keeps between events. Most events produce fewer actions than this.
+/// Capacity that the action buffer keeps between events. Most events produce fewer actions than
+/// this.
 const ACTIONS_KEPT: usize = 16;
 
 /// Minimum size of a connection's mailbox, in messages.

@@ -44,7 +44,8 @@ fn start_does_not_wait_for_disk() {
     assert!(env.client().is_served());
 }
 
-/// Covers the state directory with a FUSE file system that nobody serves. Every access waits until the result is dropped.
+/// Covers the state directory with a FUSE file system that nobody serves. Every access waits until
+/// the result is dropped.
 fn hang() -> File {
     let mut options = File::options();
     let device = options.read(true).write(true).open("/dev/fuse").unwrap();

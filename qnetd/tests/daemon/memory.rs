@@ -79,7 +79,8 @@ fn clean_update_from_73f043d_does_not_wait() {
     }
 }
 
-/// Lets a server with certificates save its state, makes a change, and returns the vote of the next server.
+/// Lets a server with certificates save its state, makes a change, and returns the vote of the next
+/// server.
 ///
 /// `None` if NSS is not installed.
 fn vote_after(change: impl FnOnce(&TestEnv)) -> Option<Vote> {

@@ -149,7 +149,8 @@ fn logs_why_client_certificate_is_rejected() {
     assert!(text.contains("Failed TLS handshakes:\t\t3\n"), "{text}");
 }
 
-/// A node stops or changes its arbiters at any moment. The doctor must not take that for a rejection.
+/// A node stops or changes its arbiters at any moment. The doctor must not take that for a
+/// rejection.
 #[test]
 fn closing_during_handshake_is_no_failure() {
     let (keys, env) = (Keys::new(), TestEnv::new());
@@ -256,7 +257,8 @@ fn reloaded_keys_apply_to_new_connections() {
     assert!(is_closed(&mut stale));
 }
 
-/// The server's database is created again while nodes are connected. The nodes still trust the old CA.
+/// The server's database is created again while nodes are connected. The nodes still trust the old
+/// CA.
 #[test]
 fn new_database_is_explained_to_old_nodes() {
     let (old, new, env) = (Keys::new(), Keys::new(), TestEnv::new());
@@ -316,7 +318,8 @@ fn reloads_leak_no_memory() {
         let (_, rest) = usage.split_once("Anonymous:").unwrap();
         sizes.push(rest.split_whitespace().next().unwrap().parse().unwrap());
     }
-    // A further thread adds one step. A leak shows in every stretch: unloading NSS cost over 200 KiB in 30 reloads.
+    // A further thread adds one step. A leak shows in every stretch: unloading NSS cost over 200
+    // KiB in 30 reloads.
     let growth = sizes
         .windows(31)
         .map(|stretch| stretch[30] - stretch[0])
@@ -507,8 +510,8 @@ fn unreadable_database_error_names_its_owner() {
     if !Keys::new().install(&env.database()) {
         return;
     }
-    // The other user may not reach the build directory. A copy by this process could still be open for writing in a
-    // child process of another test.
+    // The other user may not reach the build directory. A copy by this process could still be open
+    // for writing in a child process of another test.
     let program = env.path("corosync-qnetd");
     fs::set_permissions(&env.dir, fs::Permissions::from_mode(0o777)).unwrap();
     let copied = Command::new("cp").arg(PROGRAM).arg(&program).status();

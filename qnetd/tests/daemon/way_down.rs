@@ -72,7 +72,8 @@ fn split_cluster(env: &TestEnv) -> [Client; 2] {
             &[u32::try_from(index + 1).unwrap()],
         );
         for message in messages {
-            // Votes are sent in messages of their own. The reply to a list only says "no change" or "wait".
+            // Votes are sent in messages of their own. The reply to a list only says "no change" or
+            // "wait".
             if let Message::VoteInfo(info) = message {
                 node.send(&Message::VoteInfoReply(Plain { seq: info.seq }));
                 votes[index] = info.vote;

@@ -1,6 +1,7 @@
 //! Plays the decision tables of `tests/data/decisions` to real servers.
 //!
-//! Tables about a handover are left out. They depend on times, and the C server hands a vote over at once.
+//! Tables about a handover are left out. They depend on times, and the C server hands a vote over
+//! at once.
 
 use crate::script::{Dialect, Peer, Script, init};
 use libqdevice::base::{

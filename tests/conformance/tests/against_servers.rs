@@ -45,7 +45,8 @@ fn run_parallel(cases: &[&Case], dialect: Dialect, server: &Server) -> Vec<Strin
     })
 }
 
-/// Runs a case, up to three times if it depends on timers. Returns the last failure if all runs fail.
+/// Runs a case, up to three times if it depends on timers. Returns the last failure if all runs
+/// fail.
 fn failure(case: &Case, dialect: Dialect, server: &Server) -> Option<String> {
     let script = case.script(dialect);
     let attempts = if script.is_timed() { 3 } else { 1 };
@@ -58,7 +59,8 @@ fn failure(case: &Case, dialect: Dialect, server: &Server) -> Option<String> {
 
 /// Plays the decision tables. Returns the cases in which the server decides differently.
 ///
-/// The C server does not play the cases that are marked as "unlike C". `tests/differential` knows its decisions there.
+/// The C server does not play the cases that are marked as "unlike C". `tests/differential` knows
+/// its decisions there.
 fn wrong_decisions(program: &Path, dialect: Dialect) -> Vec<String> {
     let mut server = Server::start(program, dialect.options()).expect("the server starts");
     let address = server.address();

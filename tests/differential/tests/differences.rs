@@ -1,4 +1,5 @@
-//! Checks that `tests/differences.md` lists every known difference, and that the tests it names exist.
+//! Checks that `tests/differences.md` lists every known difference, and that the tests it names
+//! exist.
 
 use differential::judge::names;
 use std::fs;

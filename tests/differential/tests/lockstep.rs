@@ -1,7 +1,8 @@
-//! Compares our server with the C server for a few seeds per algorithm. Also checks that the tester detects injected
-//! errors.
+//! Compares our server with the C server for a few seeds per algorithm. Also checks that the tester
+//! detects injected errors.
 //!
-//! To compare more seeds: `cargo run -p differential -- --algorithm all --seeds 0..2000 --malformed`.
+//! To compare more seeds:
+//! `cargo run -p differential -- --algorithm all --seeds 0..2000 --malformed`.
 
 use differential::plan::{Malformed, ScenarioOptions, scenario};
 use differential::run::{Fault, Programs, ServerPool, Statistics, shrink};
@@ -32,7 +33,8 @@ fn failure_of(pool: &mut ServerPool, scenario: &Scenario) -> Option<String> {
     Some(failure.to_string())
 }
 
-/// Compares both servers for the first `seeds` seeds. Returns the first failure with its shortened scenario, if any.
+/// Compares both servers for the first `seeds` seeds. Returns the first failure with its shortened
+/// scenario, if any.
 fn first_failure(
     programs: &Programs,
     algorithm: Algorithm,
@@ -98,8 +100,8 @@ fn our_server_has_only_known_differences() {
 /// Compares two C servers with an error injected into the messages of the second one. Returns the
 /// failure that the tester detects.
 ///
-/// If `twins` is false, the tester checks the second server by the rules of our server. `None` if the
-/// C server is not installed.
+/// If `twins` is false, the tester checks the second server by the rules of our server. `None` if
+/// the C server is not installed.
 fn failure_with(injected_error: Option<InjectedError>, twins: bool) -> Option<Fault> {
     let theirs = Program::theirs()?;
     let mut pool = ServerPool::new(Programs {
@@ -174,7 +176,8 @@ fn rejects_c_server_as_ours() {
     assert!(matches!(fault, Fault::Invariant(_)), "{fault:?}");
 }
 
-/// Returns a scenario in which node 1 wins, reports the list `nodes` and disconnects. Then node 2 is alone.
+/// Returns a scenario in which node 1 wins, reports the list `nodes` and disconnects. Then node 2
+/// is alone.
 fn after_list_of_winner(algorithm: Algorithm, nodes: &str) -> Scenario {
     let settings = format!(
         "algorithm={} heartbeat=60000 tie=highest ring=1.4",

@@ -1,4 +1,5 @@
-//! End-to-end tests with the real daemons on the loopback interface. They need neither root nor corosync.
+//! End-to-end tests with the real daemons on the loopback interface. They need neither root nor
+//! corosync.
 //!
 //! ```text
 //! authority  certificates of an arbiter

@@ -1,4 +1,5 @@
-//! Reports of a simulated corosync. Each report is one line of output, such as `12345678 cast for 1/8`.
+//! Reports of a simulated corosync. Each report is one line of output, such as
+//! `12345678 cast for 1/8`.
 
 use libqdevice::base::RingId;
 use std::fmt;

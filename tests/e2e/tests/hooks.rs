@@ -13,7 +13,8 @@ use test_support::{script, skip};
 
 const ALL: &str = env!("CARGO_BIN_EXE_loopback-demo");
 
-/// Starts the arbiter through a link in `programs`. The doctor reads the options only of a process with the daemon's name.
+/// Starts the arbiter through a link in `programs`. The doctor reads the options only of a process
+/// with the daemon's name.
 fn arbiter_with_hooks(programs: &Path, path: &str) -> Testbed {
     let program = programs.join("corosync-qnetd");
     symlink(ALL, &program).unwrap();

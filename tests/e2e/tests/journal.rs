@@ -1,4 +1,5 @@
-//! Tests the journal entries of both daemons. A mount namespace replaces journald's socket with a socket of the test.
+//! Tests the journal entries of both daemons. A mount namespace replaces journald's socket with a
+//! socket of the test.
 
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
@@ -127,7 +128,8 @@ fn blocked_journal_does_not_delay_votes() {
     testbed.start_arbiter().unwrap();
     boot(&mut testbed);
     testbed.split_two().unwrap();
-    // Nobody reads the journal, so its writers block after a few lines. The end of the log is missing on stderr too.
+    // Nobody reads the journal, so its writers block after a few lines. The end of the log is
+    // missing on stderr too.
     assert!(!testbed.logs().contains("to NACK (ring 2.8)"));
 }
 

@@ -1,4 +1,5 @@
-//! Tests that the last node keeps its quorum after the name server has failed, or the CA of the arbiter has changed.
+//! Tests that the last node keeps its quorum after the name server has failed, or the CA of the
+//! arbiter has changed.
 
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 

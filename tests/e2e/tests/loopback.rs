@@ -1,4 +1,5 @@
-//! Tests an arbiter and two nodes on the loopback interface. Runs with our arbiter and, if installed, the C version.
+//! Tests an arbiter and two nodes on the loopback interface. Runs with our arbiter and, if
+//! installed, the C version.
 
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
@@ -250,8 +251,8 @@ fn resumed_node_does_not_cast_lost_vote() {
     with_each_arbiter(|mut testbed| {
         boot(&mut testbed);
         split(&mut testbed);
-        // Node 1 repeats its vote after the change of quorum. If it is stopped between the decision and the
-        // poll, it can only withdraw the vote afterwards.
+        // Node 1 repeats its vote after the change of quorum. If it is stopped between the decision
+        // and the poll, it can only withdraw the vote afterwards.
         thread::sleep(Duration::from_millis(200));
         testbed.signal(1, Signal::STOP).unwrap();
         testbed.until_cast(&[2], RIGHT, true).unwrap();
@@ -286,8 +287,8 @@ fn arbiter_learns_changed_node_list() {
 #[test]
 fn losing_corosync_ends_daemon_with_error() {
     for service in ["votequorum", "cmap"] {
-        // The daemon waits 3 s for the reply of a frozen corosync, but must exit sooner if the connection is closed.
-        // A busy machine may delay one attempt.
+        // The daemon waits 3 s for the reply of a frozen corosync, but must exit sooner if the
+        // connection is closed. A busy machine may delay one attempt.
         let is_quick = (0..3).any(|_| time_to_end_without(service) < 3_000);
         assert!(is_quick, "{service}");
     }
@@ -310,7 +311,8 @@ fn time_to_end_without(service: &str) -> u64 {
 
 #[test]
 fn frozen_corosync_does_not_block_shutdown() {
-    // Three cases: no reply is outstanding, a reply is outstanding, and the device has repeated its vote.
+    // Three cases: no reply is outstanding, a reply is outstanding, and the device has repeated its
+    // vote.
     let cases = [
         (&["freeze"][..], 1),
         (&["freeze", "ring 1/8 sees 1"], 1),

@@ -320,7 +320,8 @@ impl Session {
         watch.observe(&Event::Link(link.clone()));
         let mut out = Vec::new();
         self.node.handle_link(now, server, link, &mut out);
-        // A node that disconnects because of a message ignores its vote. The earlier vote remains in force.
+        // A node that disconnects because of a message ignores its vote. The earlier vote remains
+        // in force.
         if !out.contains(&(server, Action::Disconnect)) {
             connection.watch = watch;
         }

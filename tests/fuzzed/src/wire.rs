@@ -67,7 +67,8 @@ pub fn hello(data: &[u8]) {
     }
 }
 
-/// Parses what another node says about its arbiters. Formatting and parsing the result again must not change it.
+/// Parses what another node says about its arbiters. Formatting and parsing the result again must
+/// not change it.
 pub fn announcement(data: &[u8]) {
     if let Some(announcement) = Announcement::from_text(data) {
         let text = announcement.to_text();

@@ -143,7 +143,8 @@ fn path_to<T: Copy + Debug>(
 mod tests {
     use super::*;
 
-    /// Test system that counts in steps of one or two up to a limit. Reaching seven breaks its rule.
+    /// Test system that counts in steps of one or two up to a limit. Reaching seven breaks its
+    /// rule.
     struct Counter(u32);
 
     impl System for Counter {

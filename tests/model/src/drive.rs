@@ -126,10 +126,11 @@ impl State {
         self.forward_notifications(node)
     }
 
-    /// Delivers the messages of votequorum in the ring of a node, and ends its membership change if nothing waits.
+    /// Delivers the messages of votequorum in the ring of a node, and ends its membership change if
+    /// nothing waits.
     ///
-    /// Nodes that are still in a formed ring receive its messages, so no message arrives in a later ring. The token always
-    /// starts at the lowest id. The simulator tries the other cases.
+    /// Nodes that are still in a formed ring receive its messages, so no message arrives in a later
+    /// ring. The token always starts at the lowest id. The simulator tries the other cases.
     fn pass_token(&mut self, node: usize) -> Checked {
         let own = &self.nodes[node].votequorum;
         let (id, size, is_syncing) = (own.ring(), own.members().len(), own.is_syncing());
@@ -279,7 +280,8 @@ impl State {
         };
         self.now = self.now.max(due);
         let now = self.time();
-        // For equal deadlines, this is the worst order: the server times out before a vote is withdrawn.
+        // For equal deadlines, this is the worst order: the server times out before a vote is
+        // withdrawn.
         for index in 0..self.servers.len() {
             let mut out = Vec::new();
             let server = &mut self.servers[index].server;

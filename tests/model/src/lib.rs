@@ -1,7 +1,8 @@
 //! Model checker that visits every state that small clusters can reach.
 //!
-//! The module `small` checks the real cores of client and server, which implement `Clone` and `Hash` for
-//! this purpose. Clock drift, slow messages and the C programs are tested only in the simulator.
+//! The module `small` checks the real cores of client and server, which implement `Clone` and
+//! `Hash` for this purpose. Clock drift, slow messages and the C programs are tested only in the
+//! simulator.
 //! The module [`agreement`] checks how three nodes change their arbiters.
 
 pub mod agreement;

@@ -1,4 +1,5 @@
-//! Checks all clusters with `cargo run --profile campaign -p model` and prints the number of states.
+//! Checks all clusters with `cargo run --profile campaign -p model` and prints the number of
+//! states.
 
 use clap::Parser;
 use libqdevice::base::{Algorithm, Handover};

@@ -46,13 +46,15 @@ impl System for Size {
                 steps.extend((0..self.servers).map(Step::Restart));
             }
         }
-        // Deadlines are long compared with message delivery, so time passes only when nothing is in transit.
+        // Deadlines are long compared with message delivery, so time passes only when nothing is in
+        // transit.
         let due = state.next_deadline();
         let end = START + self.window + self.time_limit;
         if !pending && together && due.is_some_and(|due| due <= end) {
             steps.push(Step::Wait);
         } else if !pending && together {
-            // No deadline is left within the time limit, so the run ends. Every fault was already possible earlier.
+            // No deadline is left within the time limit, so the run ends. Every fault was already
+            // possible earlier.
             steps.clear();
         }
         steps
@@ -106,8 +108,9 @@ impl System for Size {
 impl Size {
     /// Returns a delivery that belongs to `step`, and so is not tried in other orders.
     ///
-    /// Three servers have too many orders of single messages. So a step reads all that waits on its connection, and
-    /// quorum reports, which change no decision, are answered at once. The clusters with one server try those orders.
+    /// Three servers have too many orders of single messages. So a step reads all that waits on its
+    /// connection, and quorum reports, which change no decision, are answered at once. The clusters
+    /// with one server try those orders.
     fn joined_step(&self, state: &State, step: Step) -> Option<Step> {
         if self.servers == 1 {
             return None;

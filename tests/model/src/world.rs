@@ -1,4 +1,5 @@
-//! State of a small cluster: the cores of its servers, of two or three clients, messages in transit and remaining faults.
+//! State of a small cluster: the cores of its servers, of two or three clients, messages in transit
+//! and remaining faults.
 //!
 //! Time stands still until all messages are delivered. Then it jumps to the next deadline.
 
@@ -46,11 +47,13 @@ pub struct Faults {
     pub stops: u8,
     /// Restarts of the server.
     pub restarts: u8,
-    /// Number of times that an administrator runs `force-quorum` while no node can reach a server. The other nodes still run.
+    /// Number of times that an administrator runs `force-quorum` while no node can reach a server.
+    /// The other nodes still run.
     pub forces: u8,
 }
 
-/// A step of a cluster. Nodes and servers are numbered from 0. The second number of a step is the server.
+/// A step of a cluster. Nodes and servers are numbered from 0. The second number of a step is the
+/// server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Step {
     /// A node enters its next membership.

@@ -1,6 +1,7 @@
 //! The guards of node and server keep the rules under any policy.
 //!
-//! `GUARD_WALKS` sets the number of walks for each cluster, `GUARD_FROM` their first seed, and `GUARD_INSERTIONS` the depth of the searches.
+//! `GUARD_WALKS` sets the number of walks for each cluster, `GUARD_FROM` their first seed, and
+//! `GUARD_INSERTIONS` the depth of the searches.
 
 use model::guards::{Setup, Story, Voting, walk};
 use model::search;
@@ -19,7 +20,8 @@ fn check_walks(nodes: usize, servers: usize, voting: Voting) {
     let first = number("GUARD_FROM", 0) as u64;
     let tally = walk(setup, first..first + walks as u64).unwrap_or_else(|how| panic!("{how}"));
     println!("{setup:?}, {walks} walks: {tally:?}");
-    // With `wait_for_all`, a partition that has lost the quorum cannot use the vote until all nodes have met.
+    // With `wait_for_all`, a partition that has lost the quorum cannot use the vote until all nodes
+    // have met.
     let walks_per_move = if voting == Voting::LmsWaitingForAll {
         300
     } else {

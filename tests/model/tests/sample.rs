@@ -1,4 +1,5 @@
-//! A few random walks of the guards, for `cargo xtask test`, which does not optimise. `guards.rs` runs lower seeds.
+//! A few random walks of the guards, for `cargo xtask test`, which does not optimise. `guards.rs`
+//! runs lower seeds.
 
 use model::guards::{Setup, Voting, walk};
 

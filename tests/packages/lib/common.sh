@@ -1,7 +1,8 @@
 # Library for all trials: checks, roots, packages and a single machine. It is sourced with `set -u`.
 #
 # $here is tests/packages.
-# $roots keeps the file systems of the machines between runs. $work belongs to one script, so that several can run at once.
+# $roots keeps the file systems of the machines between runs. $work belongs to one script, so that
+# several can run at once.
 # shellcheck disable=SC2016 # The machines expand these words.
 
 unset CDPATH
@@ -41,7 +42,8 @@ check() {
     fi
 }
 
-# keep_logs WHAT OUTPUT: saves the whole output of a failed check, and the journal and processes of each running machine.
+# keep_logs WHAT OUTPUT: saves the whole output of a failed check, and the journal and processes of
+# each running machine.
 keep_logs() {
     local logs=${TEST_LOGS:-${here%/tests/packages}/target/test-logs} name
     mkdir -p "$logs" && logs=$(mktemp -d "$logs/${work##*/}.$(date +%H%M%S).XXX") || return 0
@@ -54,26 +56,30 @@ keep_logs() {
     done
     echo "        The logs are in $logs."
 }
-# Saves the logs if the script exits in the middle of a trial, as it does at its time limit. This belongs in the trap for EXIT,
-# because bash would delay a trap for TERM until the hanging command has ended.
+# Saves the logs if the script exits in the middle of a trial, as it does at its time limit. This
+# belongs in the trap for EXIT, because bash would delay a trap for TERM until the hanging command
+# has ended.
 keep_logs_if_aborted() {
     [ -z "${running_trial:-}" ] || [ $BASHPID != $$ ] || keep_logs "$running_trial was aborted"
 }
 
 fails() { ! "$@"; }
 
-# lacks PATTERN COMMAND...: the command succeeds, and no line of its output matches. "! COMMAND | grep" would also pass after a crash.
+# lacks PATTERN COMMAND...: the command succeeds, and no line of its output matches. "! COMMAND |
+# grep" would also pass after a crash.
 lacks() {
     local output
     output=$("${@:2}") && ! grep -E -- "$1" <<<"$output"
 }
-# doctor_lacks MACHINE TOOL CONDITION: the doctor prints a report, and none of its findings meets this condition of jq.
+# doctor_lacks MACHINE TOOL CONDITION: the doctor prints a report, and none of its findings meets
+# this condition of jq.
 doctor_lacks() {
     "$here/lib/sysboot.sh" in "$1" "$2" doctor --json | jq -en \
         "input.findings | length > 0 and (map(select(.severity != \"ok\") | select($3) | debug) == [])"
 }
 
-# run_trial COMMAND...: counts a failure if a trial returns an error, because its remaining checks have not run.
+# run_trial COMMAND...: counts a failure if a trial returns an error, because its remaining checks
+# have not run.
 run_trial() {
     local trial_root=${trial_root:-}
     "$@"
@@ -81,8 +87,8 @@ run_trial() {
     [ $? = 0 ] || check "the trial $1 runs to its end" false
 }
 
-# run_trials NAME...: runs these trials, or else those in $TRIALS, and fails if any check has failed.
-# tests/long turns each NAME into a test, so a trial must not depend on an earlier one.
+# run_trials NAME...: runs these trials, or else those in $TRIALS, and fails if any check has
+# failed. tests/long turns each NAME into a test, so a trial must not depend on an earlier one.
 run_trials() {
     local trial start
     for trial in ${TRIALS:-$*}; do
@@ -95,10 +101,12 @@ run_trials() {
     summary
 }
 
-# locks PATH: waits until no other script works on PATH, and keeps them away until this subshell ends.
+# locks PATH: waits until no other script works on PATH, and keeps them away until this subshell
+# ends.
 locks() { exec 9>"$1.lock" && flock 9; }
 
-# soon WHAT COMMAND...: like check, once the command succeeds; half a minute at most, or $tries half seconds.
+# soon WHAT COMMAND...: like check, once the command succeeds; half a minute at most, or $tries half
+# seconds.
 soon() {
     local what=$1
     shift
@@ -135,7 +143,8 @@ summary() {
     [ "$failed" = 0 ]
 }
 
-# made_root FOLDER SUITE PACKAGES [SCRIPT]: makes a root that can boot and runs the script there, unless the folder has one with these packages.
+# made_root FOLDER SUITE PACKAGES [SCRIPT]: makes a root that can boot and runs the script there,
+# unless the folder has one with these packages.
 made_root() (
     locks "$1"
     recipe="$3 $(cksum <"$here/lib/mkroot.sh")"
@@ -147,7 +156,8 @@ made_root() (
 small_root=$roots/small-root
 small_root() { made_root "$small_root" bookworm corosync,libnss3-tools; }
 
-# machines_have [PACKAGE...]: sets $trial_root to a minimal Debian 12 with corosync, ssh and these packages, whose services do not run.
+# machines_have [PACKAGE...]: sets $trial_root to a minimal Debian 12 with corosync, ssh and these
+# packages, whose services do not run.
 # shellcheck disable=SC2120 # Some scripts need no further packages.
 machines_have() {
     trial_root=$roots/$(printf '%s-' ssh "$@")root
@@ -159,7 +169,8 @@ machines_have() {
 
 # A root with podman of Debian 13, made once: that of Debian 12 has no Quadlet units.
 #
-# Its storage must not be an overlay on the machine's own, and the kernel may have no limit of processes for cgroups.
+# Its storage must not be an overlay on the machine's own, and the kernel may have no limit of
+# processes for cgroups.
 podman_root() {
     local packages=git,podman,podman-compose,skopeo,crun,netavark,aardvark-dns,nftables,iptables,openssh-server,corosync,libnss3-tools,libpam-systemd
     made_root "$roots/podman-root" trixie $packages 'cd /etc/containers
@@ -190,7 +201,8 @@ collects() (
     QDEVICE_BUILT_DEBS=$packages "$dist/collect.sh" "$packages"/*.tar.xz "$@"
 )
 
-# Puts the source of the latest release into $released, and packs its programs with its own scripts, into the folder "quick" there.
+# Puts the source of the latest release into $released, and packs its programs with its own scripts,
+# into the folder "quick" there.
 released=$work/released
 pack_release() {
     local release programs
@@ -202,7 +214,8 @@ pack_release() {
     WORK=$released TRIALS=true "$released/tests/packages/quick.sh" "$programs"
 }
 
-# installed COMMAND...: what a package that COMMAND lists has beside documents, in the words of dist/contents.
+# installed COMMAND...: what a package that COMMAND lists has beside documents, in the words of
+# dist/contents.
 installed() {
     inside "$@" | inside xargs stat -c '%F|%a %n' |
         grep -v -e ' /usr/share/doc' -e ' /usr/share/licenses' -e ' /usr/share/lintian' -e /.build-id -e " /etc/init.d/" |
@@ -258,7 +271,8 @@ logging {
 CONF
 }
 
-# Configures the node and gives it the certificate of its cluster, with whatever programs are installed.
+# Configures the node and gives it the certificate of its cluster, with whatever programs are
+# installed.
 enrol() {
     corosync_conf | sh_inside 'cat >/etc/corosync/corosync.conf'
     sh_inside 'set -e
@@ -278,7 +292,8 @@ SLOW
     sh_inside 'sed -i "s#^    model: net#&\n    heuristics {\n      mode: on\n      sync_timeout: 1000\n      exec_slow: /usr/local/bin/slow\n    }#" /etc/corosync/corosync.conf
         systemctl restart corosync'
 }
-# What becomes of the device when it is stopped while its heuristics run. WORDS: how systemctl is told.
+# What becomes of the device when it is stopped while its heuristics run. WORDS: how systemctl is
+# told.
 #
 # It is ready after the first run of heuristics; MOMENT says whether it is stopped before or after.
 stops_in_order() { # MOMENT WORDS...

@@ -23,8 +23,8 @@ offline_debian() ( # FOLDER PACKAGES
     rm -rf "$1" && cp -a "$root" "$1"
 )
 
-# Debian with stand-ins for cargo and rustc, which copy finished programs. They append the daemon's main.rs to the daemon, so that
-# a change of that file gives another program.
+# Debian with stand-ins for cargo and rustc, which copy finished programs. They append the daemon's
+# main.rs to the daemon, so that a change of that file gives another program.
 prebuilt_image() (
     root=$work/prebuilt-image package=$work/compilers compilers='ca-certificates|cargo-web|rustc-web|gcc|pkg-config|libssl-dev'
     offline_debian "$root" "binutils libc6 $(packages_of_build | grep -Evx "$compilers" | xargs)" || exit

@@ -38,7 +38,8 @@ quorum_of() { on "$1" 'corosync-quorumtool -s' | awk '/^Nodes:/ { nodes = $2 } /
 are_together() { [ "$(quorum_of node1) $(quorum_of node2)" = '2 Yes 2 Yes' ]; }
 are_apart() { [ "$(quorum_of node1) $(quorum_of node2)" = "1 $1 1 $2" ]; }
 isolated() { for port in node1 node2; do ip netns exec "$lan-server" bridge link set dev $port isolated "$1"; done; }
-# splits QUORATE QUORATE: separates the nodes for a while, and expects Yes or No of each. Both still reach the server.
+# splits QUORATE QUORATE: separates the nodes for a while, and expects Yes or No of each. Both still
+# reach the server.
 splits() {
     isolated on
     tries=120 soon "after a split, node1 is quorate: $1, and node2: $2" are_apart "$@"
@@ -80,7 +81,8 @@ without_device() {
     soon "the nodes are one cluster" are_together
 }
 
-# Gives a file a change that only a reload shows to be impossible. join must say so, and leave the file as it is.
+# Gives a file a change that only a reload shows to be impossible. join must say so, and leave the
+# file as it is.
 refuses_reload() { # FILE ARGUMENTS
     on node1 "cp $1 /run/good; sed 's/^totem {/&\n interface {\n linknumber: 0\n knet_transport: sctp\n }/' /run/good >/run/bad; cp /run/bad $1"
     soon "corosync has that file" on node1 "cmp /run/bad $conf"

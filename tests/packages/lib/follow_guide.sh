@@ -9,7 +9,8 @@ tools=docs/guide/cluster-tools.md
 tasks=docs/guide/tasks.md
 commands=0
 
-# follow FILE HEADING: runs the commands of a section. Without a comment, a command runs where the one before ran.
+# follow FILE HEADING: runs the commands of a section. Without a comment, a command runs where the
+# one before ran.
 follow() {
     local line places=node1 name begin=$commands
     while IFS= read -r line <&3; do
@@ -91,7 +92,8 @@ copy_conf() { # NODE...
 }
 
 is_quorate_alone() { on node1 'corosync-quorumtool -s | grep -A 3 "^Nodes:  *1$" | grep "^Quorate:.*Yes"'; }
-# has_served_since SECONDS: whether node1 is quorate and has always been. The journal must have the texts of today's corosync.
+# has_served_since SECONDS: whether node1 is quorate and has always been. The journal must have the
+# texts of today's corosync.
 has_served_since() {
     is_quorate_alone && on node1 'journalctl -u corosync | grep "within the primary component"' &&
         ! on node1 "journalctl -u corosync --since @$1" | grep "non-primary component"

@@ -6,14 +6,16 @@ machines="server node1 node2"
 
 # on MACHINE COMMAND: runs a shell command.
 on() { "$here/lib/sysboot.sh" in "$1" sh -c "$2"; }
-# online MACHINE COMMAND: the same with the network and the CAs of this machine, which lead to its mirrors.
+# online MACHINE COMMAND: the same with the network and the CAs of this machine, which lead to its
+# mirrors.
 online() {
     on "$1" 'mkdir -p /usr/local/share/ca-certificates'
     tar -C /usr/local/share/ca-certificates -ch . | on "$1" 'tar -C /usr/local/share/ca-certificates -x && update-ca-certificates' &&
         "$here/lib/sysboot.sh" online "$1" sh -c "$2"
 }
 
-# Starts the server and a running cluster of two nodes. The server's network namespace has the switch.
+# Starts the server and a running cluster of two nodes. The server's network namespace has the
+# switch.
 lan_up() {
     local n=0 name
     # A trial that has failed early has left its machines.
@@ -39,7 +41,8 @@ HOOK
 plugs_in() { # MACHINE NUMBER
     ip netns add "$lan-$1" && ip -n "$lan-$1" link set lo up || return
     if [ "$1" = server ]; then
-        # Without an address of its own, the bridge takes that of a port, and changes it when that node is unplugged.
+        # Without an address of its own, the bridge takes that of a port, and changes it when that
+        # node is unplugged.
         ip -n "$lan-server" link add lan address 02:00:00:00:00:01 type bridge
     else
         ip -n "$lan-server" link add "$1" type veth peer name lan netns "$lan-$1"

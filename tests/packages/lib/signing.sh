@@ -13,7 +13,8 @@ with_new_key() ( # COMMAND...
         eval "${command/gpg/gpg --batch --passphrase ''}" && "$@"
 )
 
-# Makes $site as "cargo xtask repository" does, and with the same key $site-next, whose packages have a higher version.
+# Makes $site as "cargo xtask repository" does, and with the same key $site-next, whose packages
+# have a higher version.
 make_sites() {
     local part
     collects "$site" && collects "$site-next" --define 'dist .next' && rm "$site-next"/apt/* || return
@@ -25,7 +26,8 @@ make_sites() {
     with_new_key sh -ec 'for folder; do "$0" corosync-qdevice "$folder"; done' "$here/../../dist/sign" "$site" "$site-next"
 }
 
-# publishes MACHINE FOLDER: puts a folder on the web server of a machine, which ends with that machine.
+# publishes MACHINE FOLDER: puts a folder on the web server of a machine, which ends with that
+# machine.
 publishes() {
     # apt asks only for files that are newer than its own.
     sleep 1

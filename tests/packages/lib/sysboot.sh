@@ -44,7 +44,8 @@ mount -t overlay overlay -o lowerdir=${lower@Q},upperdir=${d@Q}/upper,workdir=${
 cd ${d@Q}/m
 mkdir -p proc sys dev run tmp oldroot
 mount -t proc proc proc
-# Only the network's settings belong to the machine. systemd-sysctl would change the others for the host.
+# Only the network's settings belong to the machine. systemd-sysctl would change the others for the
+# host.
 mount --bind proc/sys proc/sys
 mount --bind proc/sys/net proc/sys/net
 mount -o remount,bind,ro proc/sys

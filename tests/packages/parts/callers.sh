@@ -2,14 +2,16 @@
 # packages as with the C packages.
 # shellcheck disable=SC2034,SC2154 # The other files of the trials set and read these variables.
 
-# Boots machines that can log in to each other, and installs the packages of one make. No server has a CA yet.
+# Boots machines that can log in to each other, and installs the packages of one make. No server has
+# a CA yet.
 caller_machines() { # MAKE
     local name
     cluster_conf=none lan_up || return
     deliver "$1"
     for name in $machines; do
         check "$name: installs" on "$name" 'DEBIAN_FRONTEND=noninteractive dpkg -i /root/give/*.deb'
-        # Debian's C packages give the server's folder to root, and lack the node's. pcs and crmsh fail with that.
+        # Debian's C packages give the server's folder to root, and lack the node's. pcs and crmsh
+        # fail with that.
         case $name in
         server*) on "$name" 'systemctl disable -q --now corosync-qnetd; cd /etc/corosync/qnetd && rm -r nssdb && chown coroqnetd: .' ;;
         *) on "$name" 'mkdir -p /etc/corosync/qdevice/net' ;;
@@ -21,7 +23,8 @@ caller_machines() { # MAKE
     : >"$transcript"
 }
 
-# records MACHINE COMMAND: adds a command with its output and its status to the transcript, without the chatter of NSS.
+# records MACHINE COMMAND: adds a command with its output and its status to the transcript, without
+# the chatter of NSS.
 records() {
     echo "$1# $2" >>"$transcript"
     on "$1" "exec 2>&1; $2; echo \"[\$?]\"" </dev/null | grep -v -e '^$' -e '\[y/N\]?' -e '^password file contains no data' \
@@ -103,7 +106,8 @@ callers_crmsh() {
     done
     has_recorded 3 'certificate is valid'
 }
-# Calls the functions behind "crm cluster init qdevice", "join" and "remove --qdevice". The commands hide the output of the programs.
+# Calls the functions behind "crm cluster init qdevice", "join" and "remove --qdevice". The commands
+# hide the output of the programs.
 crmsh_steps() {
     local name
     on node1 'tar -C /root -c .ssh' | on node3 'tar -C /root -x'

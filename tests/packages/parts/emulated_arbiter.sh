@@ -2,7 +2,8 @@
 # the server's own.
 # shellcheck disable=SC2154 # The libraries set these variables.
 
-# Starts $holder, whose user namespace has the emulators. So the kernel of this machine does not use them anywhere else.
+# Starts $holder, whose user namespace has the emulators. So the kernel of this machine does not use
+# them anywhere else.
 starts_emulator() { # ROOT
     local map
     unshare --user --mount sleep infinity &

@@ -37,7 +37,8 @@ as_installed() {
 
 smoke_test() { inside runuser -u nobody -- sh -c "$(cat "$here/../../dist/smoke-test")"; }
 
-# The hook, the plugin and the timer of each package are off until the administrator enables them, and updates keep that choice.
+# The hook, the plugin and the timer of each package are off until the administrator enables them,
+# and updates keep that choice.
 monitoring_files() {
     local part timer plugin textfiles=/var/lib/prometheus/node-exporter
     inside mkdir -p $textfiles
@@ -109,7 +110,8 @@ started_by_others() {
 restarts_with() {
     sh_inside "echo 'COROSYNC_QNETD_OPTIONS=\"$*\"' >$options; systemctl restart corosync-qnetd"
 }
-# drop_in LINES: restarts the server with lines of an administrator in its unit; without them, removes the last ones.
+# drop_in LINES: restarts the server with lines of an administrator in its unit; without them,
+# removes the last ones.
 drop_in() {
     local dir=/etc/systemd/system/corosync-qnetd.service.d
     sh_inside "rm -rf $dir; [ -z '$1' ] || { mkdir $dir; printf '[Service]\n$1\n' >$dir/own.conf; }
@@ -165,7 +167,8 @@ server_options() {
     sh_inside 'groupadd watchers; install -d -o coroqnetd /srv/qnetd
         cp -a /etc/corosync/qnetd/nssdb /srv/qnetd/; cp -a /etc/corosync/qnetd/nssdb /home/'
     check "a group without the server's user is refused" fails restarts_with -S local_socket_gid=watchers
-    # journald cannot find the unit of a process that has ended before its line is read, so -u may miss the line.
+    # journald cannot find the unit of a process that has ended before its line is read, so -u may
+    # miss the line.
     check "the journal has the fix" sh_inside \
         'journalctl --sync; journalctl -n 15
         fix=$(journalctl -t corosync-qnetd -o cat | sed -n "s/.*Fix: \(usermod.*\)/\1/p" | tail -n 1)

@@ -4,7 +4,8 @@
 mail_settings=/etc/corosync/qdevice-mail.conf
 
 mail_server() { on "$1" "if [ -d /etc/postfix ]; then systemctl $2 postfix; else systemctl $2 exim4; fi"; }
-# configure_mail MACHINE POSTFIX EXIM: runs the command for the mail server of that machine, and restarts it.
+# configure_mail MACHINE POSTFIX EXIM: runs the command for the mail server of that machine, and
+# restarts it.
 configure_mail() { on "$1" "if [ -d /etc/postfix ]; then $2; else $3; fi" && mail_server "$1" restart; }
 
 # Causes the alarm certificates-kept at once, and returns 2 s later.
@@ -107,7 +108,8 @@ released_mail_hook() {
     local release hook=/etc/corosync/qnetd/hooks.d/mail
     for release in 45ca95d3 a67c8df8; do
         git -C "$here" show $release:examples/hooks/mail | "$here/lib/sysboot.sh" in server sh -c "install /dev/stdin $hook"
-        # exim can still be starting after its restart, and the older hook would then lose the mail. Even later, its greeting takes seconds.
+        # exim can still be starting after its restart, and the older hook would then lose the mail.
+        # Even later, its greeting takes seconds.
         soon "the mail server answers" on server 'nc -w 20 -W 1 127.0.0.1 25 </dev/null | grep ^220'
         fails_to_reload
         announces "a copy of the hook of $release" 'certificates-kept||' '||'
@@ -115,7 +117,8 @@ released_mail_hook() {
     link_mail_hook_of_server
 }
 
-# relayed PATTERN: whether a mail of a node has reached the relay of strict_relay with such a line of JSON.
+# relayed PATTERN: whether a mail of a node has reached the relay of strict_relay with such a line
+# of JSON.
 relayed() { grep -h '^{.*"source":"qdevice"' "$SB_DIR"/node3/upper/var/mail/* | grep "$1"; }
 
 # node1 starts alone, as one of four nodes with names of 30 letters.
@@ -140,12 +143,14 @@ removed_device() {
     step node2 'ip route add blackhole 10.0.0.1/32'
     tries=120 soon "node1 reports that node2 has lost the arbiter" relayed '"problems":\["node-apart"\]'
     step node2 "$tool remove --yes"
-    # The daemon must keep notifying systemd while it waits for a hook that takes longer than its watchdog timeout.
+    # The daemon must keep notifying systemd while it waits for a hook that takes longer than its
+    # watchdog timeout.
     printf '#!/bin/sh\n# corosync-hook: mail\n/usr/share/corosync-qdevice/hooks/mail; sleep 30\n' |
         "$here/lib/sysboot.sh" in node1 install /dev/stdin /etc/corosync/qdevice-hooks.d/mail
     step node1 "$tool remove --yes"
     check "systemd has not killed the daemon" lacks '[Ww]atchdog timeout' on node1 'journalctl -u corosync-qdevice'
-    # systemd kills a delivery that Exim has started within the unit, so the mail may have to wait for a queue run.
+    # systemd kills a delivery that Exim has started within the unit, so the mail may have to wait
+    # for a queue run.
     step node1 'sendmail -q'
     check "the wait for the mail is not mistaken for a stalled disk" warns_of_nothing 'stalled disk'
     soon "the removal of its own device closes that alarm" relayed '"new":"ok","reason":"removed"'

@@ -26,7 +26,8 @@ resource_agent() {
     check "agent: because the tool ends with 3" sh_inside "corosync-qnetd-tool -s -p $socket; test \$? = 3"
 }
 
-# Two hosts of another cluster run the server for two nodes, of which one is down. The certificates were copied once.
+# Two hosts of another cluster run the server for two nodes, of which one is down. The certificates
+# were copied once.
 agent_moves_server() {
     # shellcheck disable=SC2034 # lan_up reads it.
     local machines="server node1 node2 standby" token

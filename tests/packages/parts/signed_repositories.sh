@@ -61,7 +61,8 @@ installs_with_apt() {
     soon "the node has the vote" is_connected
 }
 
-# Debian's dnf does not know what dpkg has installed. So a package without files provides what ours require.
+# Debian's dnf does not know what dpkg has installed. So a package without files provides what ours
+# require.
 provides_requirements() {
     {
         printf '%s\n' 'Name: debian' 'Version: 1' 'Release: 1' 'Summary: Stand-in' 'License: BSD-3-Clause'

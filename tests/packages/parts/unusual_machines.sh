@@ -87,7 +87,8 @@ UNIT
     sh_inside "rm -r $settings; systemctl daemon-reload"
 }
 
-# The unit that brings the device back takes longer than corosync waits for its restart, as on a busy machine.
+# The unit that brings the device back takes longer than corosync waits for its restart, as on a
+# busy machine.
 slow_resume() {
     local resume=/etc/systemd/system/corosync-qdevice-resume.service.d
     sh_inside "mkdir -p $resume; printf '[Service]\nExecStartPost=/bin/sleep 4\n' >$resume/slow.conf
@@ -99,7 +100,8 @@ slow_resume() {
     sh_inside "systemctl stop corosync-qdevice-resume corosync-qdevice; systemctl reset-failed; rm -r $resume"
 }
 
-# in_container COMMAND: runs it as a container would, which has no systemd and whose root lacks CAP_SYS_PTRACE.
+# in_container COMMAND: runs it as a container would, which has no systemd and whose root lacks
+# CAP_SYS_PTRACE.
 in_container() {
     inside unshare -m sh -c 'mount -t tmpfs tmpfs /run/systemd; exec setpriv --bounding-set=-sys_ptrace sh -ec "$0"' "$1"
 }
@@ -154,7 +156,8 @@ without_procps() {
     inside mv /bin/kill.away /bin/kill
 }
 
-# The AppArmor profile of an LXC container without nesting answers a new mount of proc with EACCES. A library does so here.
+# The AppArmor profile of an LXC container without nesting answers a new mount of proc with EACCES.
+# A library does so here.
 without_new_proc() {
     cc -shared -fPIC -o "$work/no-proc.so" -x c - <<'LIBRARY'
 #include <errno.h>

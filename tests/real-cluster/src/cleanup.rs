@@ -1,7 +1,7 @@
 //! Finds and kills the processes of a cluster.
 //!
-//! Each process has an environment variable that names the directory of its host. Child processes inherit the variable.
-//! Processes without the variable are never killed.
+//! Each process has an environment variable that names the directory of its host. Child processes
+//! inherit the variable. Processes without the variable are never killed.
 
 use rustix::process::{Pid, PidfdFlags, Signal, pidfd_open, pidfd_send_signal};
 use std::fs;
@@ -22,8 +22,8 @@ pub fn kill_all(folder: &Path) -> usize {
 /// Like [`kill_all`], but also spares the process `spared`.
 pub(crate) fn kill_all_but(folder: &Path, spared: u32) -> usize {
     let (mut ended, mut quiet) = (0, 0);
-    // A process may start another during the search, and during exec it shows no environment. So only two
-    // searches without a result mean that none is left.
+    // A process may start another during the search, and during exec it shows no environment. So
+    // only two searches without a result mean that none is left.
     for _ in 0..MAX_SEARCHES {
         let found = find(folder, spared);
         quiet = if found.is_empty() { quiet + 1 } else { 0 };

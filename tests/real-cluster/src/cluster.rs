@@ -112,8 +112,8 @@ impl Cluster {
         Ok(())
     }
 
-    /// Waits until every node is quorate and counts all votes, including the vote of the device. Returns the time at
-    /// which this state began.
+    /// Waits until every node is quorate and counts all votes, including the vote of the device.
+    /// Returns the time at which this state began.
     pub fn wait_for_all_votes(&self) -> Result<Moment> {
         let (ids, votes) = (self.ids(), self.conf.expected_votes());
         let goal = format!("{votes} votes on every node");
@@ -130,7 +130,8 @@ impl Cluster {
         Ok(self.nodes.entry(id).or_insert(node))
     }
 
-    /// Creates a further host in the network of the cluster. The caller must drop it before the cluster.
+    /// Creates a further host in the network of the cluster. The caller must drop it before the
+    /// cluster.
     pub fn add_host(&self, name: &str, address: Ipv4Addr) -> Result<Host> {
         let host = Host::new(&self.programs.helper, self.folder.join(name))?;
         self.network.connect(&host, address)?;
@@ -159,7 +160,8 @@ impl Cluster {
         Ok(())
     }
 
-    /// Starts a qnetd on the arbiter's host and waits until its tool can connect. `name` is that of its files.
+    /// Starts a qnetd on the arbiter's host and waits until its tool can connect. `name` is that of
+    /// its files.
     pub fn run_qnetd(&self, side: Side, name: &str, options: &[&str]) -> Result<Daemon> {
         let path = self
             .programs
@@ -263,7 +265,8 @@ impl Cluster {
         self.node_mut(id)?.start_qdevice(&programs, &options)
     }
 
-    /// Restarts the qdevice of a node as `systemctl restart` does, and leaves it stopped for `pause`.
+    /// Restarts the qdevice of a node as `systemctl restart` does, and leaves it stopped for
+    /// `pause`.
     pub fn restart_qdevice(&mut self, id: u32, pause: Duration) -> Result<()> {
         let qdevice = self.node_mut(id)?.take_qdevice()?;
         match self.pairing.qdevice {
@@ -305,7 +308,8 @@ impl Cluster {
         });
     }
 
-    /// Saves processor time: the watchers report notifications at once, but other changes up to a second late.
+    /// Saves processor time: the watchers report notifications at once, but other changes up to a
+    /// second late.
     pub fn watch_rarely(&mut self) -> Result<()> {
         let (helper, votes) = (&self.programs.helper, &self.votes);
         let mut nodes = self.nodes.values_mut();
@@ -401,7 +405,8 @@ impl Cluster {
         Ok(())
     }
 
-    /// Returns the history of the quorum status and the last lines of all logs, to explain a failure.
+    /// Returns the history of the quorum status and the last lines of all logs, to explain a
+    /// failure.
     #[must_use]
     pub fn logs(&self) -> String {
         let votes = self.votes.describe(self.created);

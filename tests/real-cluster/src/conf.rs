@@ -60,7 +60,8 @@ impl Transport {
     /// All transports.
     pub const ALL: [Self; 2] = [Self::Knet, Self::Udpu];
 
-    /// Returns the transport of scenarios that do not choose one: knet, unless `QDEVICE_TEST_UDPU` is set.
+    /// Returns the transport of scenarios that do not choose one: knet, unless `QDEVICE_TEST_UDPU`
+    /// is set.
     fn usual() -> Self {
         match std::env::var_os("QDEVICE_TEST_UDPU") {
             Some(_) => Self::Udpu,
@@ -180,7 +181,8 @@ impl Conf {
         }
     }
 
-    /// Creates the configuration of the nodes 1 to `count` with corosync's default timeouts, of which `token` grows with the size.
+    /// Creates the configuration of the nodes 1 to `count` with corosync's default timeouts, of
+    /// which `token` grows with the size.
     #[must_use]
     pub fn with_default_times(count: u32) -> Self {
         Self {

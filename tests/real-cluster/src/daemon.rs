@@ -134,7 +134,8 @@ impl Daemon {
     }
 
     fn signal(&self, signal: Signal) -> Result<()> {
-        // The process id cannot have been reused: it stays reserved until the test program reaps the child.
+        // The process id cannot have been reused: it stays reserved until the test program reaps
+        // the child.
         self.child
             .signal(signal)
             .with_context(|| format!("cannot signal {}", self.name))

@@ -1,4 +1,5 @@
-//! Checks that `ha_cluster_exporter` can parse the output of `corosync-quorumtool` on a node with a qdevice.
+//! Checks that `ha_cluster_exporter` can parse the output of `corosync-quorumtool` on a node with a
+//! qdevice.
 
 use crate::cluster::Cluster;
 use anyhow::{Result, ensure};

@@ -20,7 +20,8 @@ pub enum FakeServer {
     Mute,
     /// Closes every connection immediately.
     Closed,
-    /// Passes everything on to the real arbiter, and delays its replies by the milliseconds in [`DELAY_FILE`].
+    /// Passes everything on to the real arbiter, and delays its replies by the milliseconds in
+    /// [`DELAY_FILE`].
     Slow,
 }
 
@@ -52,7 +53,8 @@ const GARBAGE: [u8; 10] = [0, 1, 0, 0, 0, 4, 0, 0, 0xff, 0xff];
 
 fn serve_client(mut stream: TcpStream, fake_server: FakeServer) {
     match fake_server {
-        // Dropping the stream would send a reset instead whenever the client's message has already arrived.
+        // Dropping the stream would send a reset instead whenever the client's message has already
+        // arrived.
         FakeServer::Closed => drop(stream.shutdown(Shutdown::Write)),
         // The client notices a failure, because its connection ends.
         FakeServer::Slow => return drop(pass_on(stream)),

@@ -28,7 +28,8 @@ const NAMESPACES: [&str; 4] = ["--mount", "--net", "--uts", "--"];
 /// Environment variables that programs in a host inherit.
 const INHERITED: [&str; 4] = ["TZ", "RUST_BACKTRACE", "LD_LIBRARY_PATH", OLD_KERNEL];
 
-/// Environment variable that keeps our programs from limiting the backoff of TCP, as on Linux before 6.15.
+/// Environment variable that keeps our programs from limiting the backoff of TCP, as on Linux
+/// before 6.15.
 pub const OLD_KERNEL: &str = "QDEVICE_TEST_OLD_KERNEL";
 
 /// A host and its private directories. Dropping it kills all its processes.

@@ -113,7 +113,8 @@ struct Usage {
     anonymous: i64,
 }
 
-/// Returns the process ids of a daemon and its helpers. The C device always has a helper for heuristics.
+/// Returns the process ids of a daemon and its helpers. The C device always has a helper for
+/// heuristics.
 fn processes_of(daemon: u32) -> Result<Vec<u32>> {
     let mut processes = vec![daemon];
     let mut visited = 0;

@@ -40,7 +40,8 @@ impl fmt::Display for CertificateSource {
     }
 }
 
-/// Replaces the certificate databases of the server and the nodes with new ones. Programs enrol only node 1.
+/// Replaces the certificate databases of the server and the nodes with new ones. Programs enrol
+/// only node 1.
 pub fn enrol(cluster: &Cluster, source: CertificateSource) -> Result<()> {
     match source {
         CertificateSource::Programs(side) => enrol_by_programs(cluster, side),
@@ -168,7 +169,8 @@ fn cluster(
 /// Start date of expired certificates. They are valid for 100 years, so they expired in 2020.
 const PAST: &str = "1920-01-01T00:00:00Z";
 
-/// Enrols node 1 as an administrator does by hand: runs the programs and copies the files between the hosts.
+/// Enrols node 1 as an administrator does by hand: runs the programs and copies the files between
+/// the hosts.
 fn enrol_by_programs(cluster: &Cluster, side: Side) -> Result<()> {
     let program = |name: &str| match side {
         Side::Ours => cluster.programs().ours.join(name).display().to_string(),

@@ -1,7 +1,7 @@
 //! Tests real corosync clusters on one machine, with our programs or the C ones.
 //!
-//! Nothing is simulated. Each host has its own network and mount namespace and runs the real programs in real time. Two
-//! nodes and an arbiter start within a few seconds.
+//! Nothing is simulated. Each host has its own network and mount namespace and runs the real
+//! programs in real time. Two nodes and an arbiter start within a few seconds.
 //!
 //! ```text
 //! demo        the demonstration
@@ -35,8 +35,8 @@
 //! interrupt   ends a test run on a signal
 //! ```
 //!
-//! Nothing outlives a test run. Dropping a value stops its programs. If the test program is killed, the process that
-//! keeps a host's namespaces open kills all others in that host.
+//! Nothing outlives a test run. Dropping a value stops its programs. If the test program is killed,
+//! the process that keeps a host's namespaces open kills all others in that host.
 
 pub mod arbiters;
 pub mod bus;

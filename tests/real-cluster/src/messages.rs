@@ -1,7 +1,8 @@
 //! Measures when corosync delivers messages, which is how Proxmox VE judges a node.
 //!
-//! Each write to its cluster file system is a message to a process group, and needs quorum. With HA, the watchdog resets a node that
-//! cannot write, so a stalled ring is as fatal as a lost quorum.
+//! Each write to its cluster file system is a message to a process group, and needs quorum. With
+//! HA, the watchdog resets a node that cannot write, so a stalled ring is as fatal as a lost
+//! quorum.
 
 use crate::clock::Moment;
 use crate::cluster::{Cluster, EVENT_TIMEOUT};
@@ -21,7 +22,8 @@ pub const PROXMOX_WATCHDOG: Duration = Duration::from_secs(50);
 /// Interval at which a node sends its message, or looks for it.
 const PERIOD: Duration = Duration::from_millis(100);
 
-/// Sends one message after another until the process is killed, and prints the time at which each one is delivered.
+/// Sends one message after another until the process is killed, and prints the time at which each
+/// one is delivered.
 pub fn send(group: &str) -> Result<()> {
     let mut cpg = Cpg::connect()?;
     until_accepted(|| cpg.join(group))?;
@@ -83,7 +85,8 @@ impl Senders {
         Ok(all.iter().map(|write| write.at).min())
     }
 
-    /// Returns the shortest watchdog timeout that a majority of the nodes would have survived from `since` until now.
+    /// Returns the shortest watchdog timeout that a majority of the nodes would have survived from
+    /// `since` until now.
     pub fn longest_pause_of_majority(&self, cluster: &Cluster, since: Moment) -> Result<Duration> {
         let mut pauses = Vec::new();
         for (id, sender) in &self.0 {

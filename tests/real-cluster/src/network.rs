@@ -71,7 +71,8 @@ impl Network {
         self.run_batch(&lines)
     }
 
-    /// Moves hosts to numbered partitions at the same moment. A host then reaches only those with its number.
+    /// Moves hosts to numbered partitions at the same moment. A host then reaches only those with
+    /// its number.
     pub fn set_partitions(&self, hosts: &[(&Host, u32)]) -> Result<()> {
         let existing = self.host.succeed("ip", &["-brief", "link"])?;
         let mut lines = Vec::new();

@@ -1,5 +1,5 @@
-//! Normalizes the parts of a tool's output that change between runs: ports, times, ring sequence numbers, attempts to
-//! connect, and the directory of the program.
+//! Normalizes the parts of a tool's output that change between runs: ports, times, ring sequence
+//! numbers, attempts to connect, and the directory of the program.
 
 /// Replaces the variable parts with placeholders.
 #[must_use]

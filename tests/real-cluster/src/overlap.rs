@@ -1,7 +1,7 @@
 //! Finds times at which two partitions were quorate, which must never happen.
 //!
-//! A node that has entered a new ring still tells applications "quorate" until that ring has formed. Such a claim counts
-//! too, if another partition is already in service.
+//! A node that has entered a new ring still tells applications "quorate" until that ring has
+//! formed. Such a claim counts too, if another partition is already in service.
 
 use crate::clock::Moment;
 use crate::quorum_status::{Flag, QuorumStatus};
@@ -38,7 +38,8 @@ pub enum Ring {
 type Conflict = ((NodeId, NodeId), Ring);
 
 impl Overlap {
-    /// Returns whether this is a claim below `bound`, beside a partition that has enough votes without the device.
+    /// Returns whether this is a claim below `bound`, beside a partition that has enough votes
+    /// without the device.
     #[must_use]
     pub fn is_majority_without_arbiter(&self, history: &[Entry], bound: Duration) -> bool {
         let of_rival = |entry: &&Entry| entry.node == self.nodes.1 && entry.at <= self.from;
@@ -98,7 +99,8 @@ pub fn overlaps(entries: &[Entry], end: Moment) -> Vec<Overlap> {
 
 /// Returns a history without the states of the limit `late-notification` in a formed ring.
 ///
-/// In such a state the vote is withdrawn, but the node is still quorate because corosync needs the token to recount.
+/// In such a state the vote is withdrawn, but the node is still quorate because corosync needs the
+/// token to recount.
 #[must_use]
 pub fn without_late_notifications(mut entries: Vec<Entry>) -> Vec<Entry> {
     for entry in &mut entries {
@@ -111,7 +113,8 @@ pub fn without_late_notifications(mut entries: Vec<Entry>) -> Vec<Entry> {
 
 /// Returns the total time of the limit `late-notification` in formed rings.
 ///
-/// Fails if one occurrence reaches `bound`, or if two partitions that had enough votes were in service at once.
+/// Fails if one occurrence reaches `bound`, or if two partitions that had enough votes were in
+/// service at once.
 pub fn late_notification_time(
     entries: Vec<Entry>,
     end: Moment,
@@ -236,7 +239,8 @@ mod tests {
         assert_eq!(overlaps(&log, Moment::from_millis(99)), [expected]);
     }
 
-    /// Creates the entry of a node that is alone in a forming ring. Only its last notification said "quorate".
+    /// Creates the entry of a node that is alone in a forming ring. Only its last notification said
+    /// "quorate".
     fn forming(at: u64, node: u32) -> Entry {
         let mut entry = entry(at, node, &[node], 0);
         let status = entry.quorum_status.as_mut().unwrap();

@@ -82,7 +82,8 @@ impl Pairing {
 }
 
 impl Programs {
-    /// Returns the path of a program. If the program is missing, the error says how to build or install it.
+    /// Returns the path of a program. If the program is missing, the error says how to build or
+    /// install it.
     pub fn path(&self, side: Side, program: Program) -> Result<PathBuf, String> {
         let name = program.name();
         match side {

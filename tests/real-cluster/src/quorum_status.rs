@@ -15,8 +15,9 @@ pub struct QuorumStatus {
     pub syncing: bool,
     /// Whether the last quorum notification said "quorate".
     ///
-    /// While a ring forms, votequorum sends none, although [`Flag::Quorate`] may change. `quorum_getquorate` then
-    /// returns the old value on a new connection, and blocks on an older one.
+    /// While a ring forms, votequorum sends none, although [`Flag::Quorate`] may change.
+    /// `quorum_getquorate` then returns the old value on a new connection, and blocks on an older
+    /// one.
     pub notified: bool,
     /// Expected votes.
     pub expected: u32,
@@ -58,13 +59,15 @@ impl QuorumStatus {
         self.flags & flag as u32 != 0
     }
 
-    /// Returns whether libquorum or votequorum tells an application "quorate", even if the ring is still forming.
+    /// Returns whether libquorum or votequorum tells an application "quorate", even if the ring is
+    /// still forming.
     #[must_use]
     pub const fn claims_quorum(&self) -> bool {
         self.notified || self.has(Flag::Quorate)
     }
 
-    /// Returns whether the node is quorate in a ring that has formed. Only then does corosync deliver messages.
+    /// Returns whether the node is quorate in a ring that has formed. Only then does corosync
+    /// deliver messages.
     #[must_use]
     pub const fn in_service(&self) -> bool {
         self.has(Flag::Quorate) && !self.syncing

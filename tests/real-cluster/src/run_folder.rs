@@ -24,7 +24,8 @@ const PREFIX: &str = "corosync-test.";
 impl RunFolder {
     /// Creates a new directory.
     pub fn new() -> Result<Self> {
-        // A process never uses a name twice, so a removed directory does not come back as that of another thread.
+        // A process never uses a name twice, so a removed directory does not come back as that of
+        // another thread.
         static NEXT_NUMBER: AtomicU32 = AtomicU32::new(0);
         for _ in 0..u32::MAX {
             interrupt::check()?;
@@ -58,7 +59,8 @@ impl Drop for RunFolder {
     }
 }
 
-/// Removes the processes and directories that earlier test runs left behind. Returns one line for each of these runs.
+/// Removes the processes and directories that earlier test runs left behind. Returns one line for
+/// each of these runs.
 pub fn clean() -> Result<Vec<String>> {
     let mut lines = Vec::new();
     let parent = std::env::temp_dir();

@@ -1,6 +1,8 @@
-//! The real sbd on a test host. It watches corosync, and only logs that it would reset the node: see `sbd.sh`.
+//! The real sbd on a test host. It watches corosync, and only logs that it would reset the node:
+//! see `sbd.sh`.
 //!
-//! Its package is unpacked, because an installation would tie sbd to the corosync of the real machine.
+//! Its package is unpacked, because an installation would tie sbd to the corosync of the real
+//! machine.
 
 use crate::cluster::{Cluster, EVENT_TIMEOUT};
 use crate::daemon::Daemon;
@@ -35,7 +37,8 @@ pub fn install(cluster: &Cluster) -> Result<()> {
     Ok(())
 }
 
-/// Starts a process on every node that our daemon takes for diskless sbd. Unlike [`install`], this downloads nothing.
+/// Starts a process on every node that our daemon takes for diskless sbd. Unlike [`install`], this
+/// downloads nothing.
 pub fn imitate_diskless(cluster: &Cluster) -> Result<Vec<Daemon>> {
     let mut processes = Vec::new();
     for id in cluster.ids() {
@@ -110,7 +113,8 @@ impl<'a> Sbd<'a> {
     /// Starts sbd with the variables in `/etc/default/sbd`, and waits until it trusts the quorum.
     pub fn start(host: &'a Host) -> Result<Self> {
         let before = host.read(LOG)?.len();
-        // sbd overwrites the variable by which the test finds its processes. So they get a namespace that ends with the shell.
+        // sbd overwrites the variable by which the test finds its processes. So they get a
+        // namespace that ends with the shell.
         let script =
             "set -a; . /etc/default/sbd; /run/bin/sbd -v -c -n \"$0\" watch; exec sleep infinity";
         let args = ["--pid", "--kill-child", "sh", "-ec", script, host.name()];

@@ -1,7 +1,9 @@
 #!/bin/sh
-# Runs the real sbd in /run/sbd so that it cannot reset anything: the hosts share the kernel of the real machine.
+# Runs the real sbd in /run/sbd so that it cannot reset anything: the hosts share the kernel of the
+# real machine.
 #
-# It gets a /dev without a watchdog, no sysrq, and no capability to reboot. With -ZZ, it only logs "Would have fenced".
+# It gets a /dev without a watchdog, no sysrq, and no capability to reboot. With -ZZ, it only logs
+# "Would have fenced".
 set -eu
 if [ -z "${SBD_IS_CONFINED:-}" ]; then
     SBD_IS_CONFINED=1 exec unshare --mount "$0" "$@"

@@ -8,7 +8,8 @@ use crate::scenario::Scenario;
 pub enum Suite {
     /// A few short runs. `cargo xtask test` runs it.
     Quick,
-    /// The other usual scenarios with our programs, and a few with one C program. `cargo xtask test --all` runs it.
+    /// The other usual scenarios with our programs, and a few with one C program.
+    /// `cargo xtask test --all` runs it.
     Usual,
     /// The other runs of the usual scenarios with one C program, and a few long scenarios with one.
     Mixed,
@@ -41,10 +42,11 @@ const WITH_C_NODES: [&str; 5] = [
     "lms3-die",
 ];
 
-/// Scenarios that CI runs with our nodes and a C arbiter: TLS, failover, heuristics, 2nodelms and node lists.
+/// Scenarios that CI runs with our nodes and a C arbiter: TLS, failover, heuristics, 2nodelms and
+/// node lists.
 ///
-/// None restarts the arbiter or splits four nodes. If several nodes reconnect at once, as after a stall of the machine, the
-/// C server can leave one without its vote.
+/// None restarts the arbiter or splits four nodes. If several nodes reconnect at once, as after a
+/// stall of the machine, the C server can leave one without its vote.
 const WITH_C_ARBITER: [&str; 5] = [
     "tls",
     "isolate1",
@@ -71,7 +73,8 @@ impl Suite {
         }
     }
 
-    /// Returns the seed of the suite's random scenarios. A failure must be repeatable, so only the nightly search draws new ones.
+    /// Returns the seed of the suite's random scenarios. A failure must be repeatable, so only the
+    /// nightly search draws new ones.
     #[must_use]
     pub const fn seed(self) -> u64 {
         match self {
@@ -84,7 +87,8 @@ impl Suite {
 
     /// Returns the suite of a run.
     ///
-    /// `None` for benchmarks, for the C programs alone, for most long scenarios with a C program, and for Pacemaker with mixed programs.
+    /// `None` for benchmarks, for the C programs alone, for most long scenarios with a C program,
+    /// and for Pacemaker with mixed programs.
     #[must_use]
     pub fn of(scenario: &Scenario, pairing: Pairing) -> Option<Self> {
         if QUICK.contains(&(&scenario.name, &pairing.to_string())) {

@@ -1,4 +1,5 @@
-//! Shows the votes of a cluster as a table at the bottom of the terminal. Lines of text appear above the table.
+//! Shows the votes of a cluster as a table at the bottom of the terminal. Lines of text appear
+//! above the table.
 //!
 //! If the output is not a terminal, prints one line per change instead.
 
@@ -168,7 +169,8 @@ fn erase_table(shown: &mut Shown) -> String {
     }
 }
 
-/// Prints text and ignores write errors. The test run must continue and clean up even if the output is closed.
+/// Prints text and ignores write errors. The test run must continue and clean up even if the output
+/// is closed.
 fn print(text: &str) {
     let mut output = std::io::stdout();
     let _ = output.write_all(text.as_bytes());

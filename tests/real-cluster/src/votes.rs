@@ -57,7 +57,8 @@ impl Votes {
         self.changed.notify_all();
     }
 
-    /// Waits until a condition has held for [`STABLE_TIME`]. Returns the time at which it began to hold.
+    /// Waits until a condition has held for [`STABLE_TIME`]. Returns the time at which it began to
+    /// hold.
     pub fn settle(
         &self,
         goal: &str,
@@ -99,8 +100,8 @@ impl Votes {
         let _ = self.changed.wait_timeout(log, limit);
     }
 
-    /// Returns the time since which a condition has held on a node without interruption. `None` if it does not hold
-    /// now.
+    /// Returns the time since which a condition has held on a node without interruption. `None` if
+    /// it does not hold now.
     #[must_use]
     pub fn since(&self, node: u32, holds: impl Fn(&QuorumStatus) -> bool) -> Option<Moment> {
         let mut since = None;
@@ -131,9 +132,11 @@ impl Votes {
         if held { Some(Moment::now()) } else { last }
     }
 
-    /// Lets nodes claim quorum in a forming ring during the next `bound`, although another partition is in service.
+    /// Lets nodes claim quorum in a forming ring during the next `bound`, although another
+    /// partition is in service.
     ///
-    /// Only for the limits in docs/design/split-brain.md: votequorum waits for a device that is killed, hangs or waits for its lease.
+    /// Only for the limits in docs/design/split-brain.md: votequorum waits for a device that is
+    /// killed, hangs or waits for its lease.
     pub fn excuse_claims(&self, bound: Duration) {
         let now = Moment::now();
         self.lock().excused.push(now..now + bound);
@@ -147,7 +150,8 @@ impl Votes {
 
     /// Notes that a node may form a short-lived ring at this interval from now on. Zero ends that.
     ///
-    /// Such a ring can end before any device could poll, and the node then claims its old quorum until the next one.
+    /// Such a ring can end before any device could poll, and the node then claims its old quorum
+    /// until the next one.
     pub fn set_short_rings(&self, interval: Duration) {
         self.lock().short_rings.push((Moment::now(), interval));
     }

@@ -29,7 +29,8 @@ pub fn watch(period: Duration) -> Result<()> {
     }
 }
 
-/// Prints status changes until corosync exits. The exit is not an error, because corosync may restart.
+/// Prints status changes until corosync exits. The exit is not an error, because corosync may
+/// restart.
 fn follow(mut votequorum: Votequorum, period: Duration, last: &mut LastStatus) -> Result<()> {
     let mut quorum_status = QuorumStatus::default();
     let mut result = votequorum.track();

@@ -86,7 +86,8 @@ const COMMANDS: [(&str, &[&str]); 2] = [
     ),
 ];
 
-/// Returns whether a command is valid and its last word matters. The daemons ignore unknown words at the end.
+/// Returns whether a command is valid and its last word matters. The daemons ignore unknown words
+/// at the end.
 fn is_understood<T: PartialEq>(command: &str, parse: impl Fn(&[u8]) -> Option<T>) -> bool {
     let (start, _) = command.rsplit_once(' ').unwrap_or_default();
     let request = parse(command.as_bytes());
@@ -190,7 +191,8 @@ fn applies<S: Settings + Default>(setting: &str) -> bool {
 
 /// Returns the installed files with their package, without their mode.
 ///
-/// Units have their path in `/lib`, as in the first releases. That directory is a link to `/usr/lib`.
+/// Units have their path in `/lib`, as in the first releases. That directory is a link to
+/// `/usr/lib`.
 fn files(contents: &Path) -> Names {
     let text = std::fs::read_to_string(contents).unwrap_or_default();
     let text = text.replace(" /usr/lib/systemd/", " /lib/systemd/");

@@ -50,7 +50,8 @@ pub fn add(list: &Path, today: &Names) -> Result<()> {
     Ok(fs::write(list, Vec::from_iter(names).join("\n") + "\n")?)
 }
 
-/// Keeps the library's example and its output for a new release, unless an earlier one has the same.
+/// Keeps the library's example and its output for a new release, unless an earlier one has the
+/// same.
 ///
 /// # Errors
 ///

@@ -1,4 +1,5 @@
-//! Names that only running daemons show: D-Bus members, hook variables, journal fields and the start of `--watch`.
+//! Names that only running daemons show: D-Bus members, hook variables, journal fields and the
+//! start of `--watch`.
 
 use crate::Names;
 use anyhow::{Context, Result, bail, ensure};
@@ -21,7 +22,8 @@ use test_support::{script, skip};
 /// Kinds of names that need root, because the daemons run in their own namespaces.
 pub(crate) const KINDS: [&str; 4] = ["dbus", "hook", "journal", "watch"];
 
-/// Returns the names that [`print_names`] prints in its own namespaces. Returns none if it must skip them.
+/// Returns the names that [`print_names`] prints in its own namespaces. Returns none if it must
+/// skip them.
 pub(crate) fn names(program: &Path) -> Result<Names> {
     if skip::without_namespaces() || skip::without(&["dbus-daemon", "busctl", "ip"]) {
         return Ok(Names::new());

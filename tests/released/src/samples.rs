@@ -22,7 +22,8 @@ impl Schema {
         Ok(Self(schema))
     }
 
-    /// Returns reports that together have every alternative of each field. The first has every field.
+    /// Returns reports that together have every alternative of each field. The first has every
+    /// field.
     pub(crate) fn samples(&self, report: &str) -> Result<Vec<Value>> {
         let rule = self.0["$defs"]
             .get(report)

@@ -1,7 +1,7 @@
 //! Programs of earlier releases beside today's.
 //!
-//! `reports/RELEASE` has replies of that release's daemons, which today's tools must understand. The ignored tests
-//! need the programs themselves: `beside.sh` builds and runs them.
+//! `reports/RELEASE` has replies of that release's daemons, which today's tools must understand.
+//! The ignored tests need the programs themselves: `beside.sh` builds and runs them.
 
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
@@ -173,7 +173,8 @@ fn health_is_added(sent: &str, shown: &Replies) {
         status["membership"][1] == 2,
         "{status}"
     );
-    // The JSON keeps the wording of a daemon that sends its health. `--explain` always has today's wording.
+    // The JSON keeps the wording of a daemon that sends its health. `--explain` always has today's
+    // wording.
     let today = judge(&serde_json::from_str(sent).unwrap(), None)
         .finding
         .text;
@@ -194,7 +195,8 @@ fn quorum_is_never_invented(list: &str, shown: &Replies) {
     assert_eq!((metrics, table), (is_known, is_known), "{shown:?}");
 }
 
-/// Leads a cluster through states in which the reports differ. Calls `look` with the name of the state and a running node.
+/// Leads a cluster through states in which the reports differ. Calls `look` with the name of the
+/// state and a running node.
 fn play(testbed: &mut Testbed, mut look: impl FnMut(&str, &Testbed, u32)) {
     testbed.start_arbiter().unwrap();
     testbed.start_two().unwrap();

@@ -1,4 +1,5 @@
-//! Files that the programs of each release have stored are complete for today's programs. `../files` has the files.
+//! Files that the programs of each release have stored are complete for today's programs.
+//! `../files` has the files.
 
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 

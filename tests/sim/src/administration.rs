@@ -1,7 +1,7 @@
 //! Random settings of votequorum, and the steps with which administrators change them.
 //!
-//! Faults happen between the steps, and some procedures stay unfinished. The settings never let two partitions be
-//! quorate without any vote of the device, because no device can prevent that.
+//! Faults happen between the steps, and some procedures stay unfinished. The settings never let two
+//! partitions be quorate without any vote of the device, because no device can prevent that.
 
 use crate::extra::Extra;
 use crate::file::{Key, OldQuorum};
@@ -17,8 +17,9 @@ const FOR_GOOD: u64 = u64::MAX;
 const FIRST_AGREEMENT: u64 = 10_000;
 
 impl Plan {
-    /// Returns the plan of a seed with random settings, programs and faults, nodes that boot while they are cut off, and
-    /// changes by administrators. A fifth of the plans are [plain](Self::is_plain).
+    /// Returns the plan of a seed with random settings, programs and faults, nodes that boot while
+    /// they are cut off, and changes by administrators. A fifth of the plans are
+    /// [plain](Self::is_plain).
     #[must_use]
     pub fn with_administration(seed: u64) -> Self {
         let mut rng = Rng::new(seed.wrapping_mul(0xa076_1d64_78bd_642f) ^ 0x6262);
@@ -318,7 +319,8 @@ impl Script {
         }
     }
 
-    /// Replaces the arbiter. The old one is switched off before one node takes over, as the guide demands.
+    /// Replaces the arbiter. The old one is switched off before one node takes over, as the guide
+    /// demands.
     fn take_over(&mut self) {
         // A C qdevice does not notice that it has another server.
         (self.plan.spare_servers, self.plan.c_nodes) = (1, 0);
@@ -344,7 +346,8 @@ impl Script {
 
     /// Limits most faults of the servers to the old arbiter, if there is another one.
     ///
-    /// The nodes must also have agreed on the old one. `docs/design/split-brain.md` states the limit for nodes that have never met.
+    /// The nodes must also have agreed on the old one. `docs/design/split-brain.md` states the
+    /// limit for nodes that have never met.
     fn spare_new_arbiter(&mut self) {
         let has_other = self.plan.all_servers() > self.plan.servers;
         if !has_other {
@@ -359,8 +362,8 @@ impl Script {
         }
     }
 
-    /// Adds a split in which some nodes also lose the arbiter, or boot. It usually begins shortly before, during or after
-    /// the procedure from `begin` to `end`.
+    /// Adds a split in which some nodes also lose the arbiter, or boot. It usually begins shortly
+    /// before, during or after the procedure from `begin` to `end`.
     fn add_isolation(&mut self, begin: u64, end: u64) {
         let at = match self.rng.below(10) {
             0 => 0,
@@ -397,10 +400,11 @@ impl Script {
         self.add(at, length, FaultKind::Partition(parts));
     }
 
-    /// Adds a split after the procedure. When it has settled, one part loses the arbiter for longer than any server waits.
-    /// The other part may boot meanwhile.
+    /// Adds a split after the procedure. When it has settled, one part loses the arbiter for longer
+    /// than any server waits. The other part may boot meanwhile.
     ///
-    /// A wrong belief about the settings often shows only then, and [`Self::add_isolation`] rarely draws all of that.
+    /// A wrong belief about the settings often shows only then, and [`Self::add_isolation`] rarely
+    /// draws all of that.
     fn add_settled_split(&mut self, end: u64) {
         let split_at = end + self.rng.between(5_000, 15_000);
         let cut_at = split_at + self.rng.between(5_000, 20_000);
@@ -422,8 +426,8 @@ impl Script {
         self.add(split_at, split_length, FaultKind::Partition(parts));
     }
 
-    /// Adds a split into halves after the procedure, with a token timeout of real clusters. Then a node reboots, or the nodes of
-    /// one half lose one another.
+    /// Adds a split into halves after the procedure, with a token timeout of real clusters. Then a
+    /// node reboots, or the nodes of one half lose one another.
     fn add_second_fault(&mut self, end: u64) {
         self.plan.token = RING_TIMES[self.rng.index(RING_TIMES.len())];
         let nodes = self.plan.nodes;

@@ -228,7 +228,8 @@ pub const TLS_MODES: [TlsSupport; 3] = [
     TlsSupport::Required,
 ];
 
-/// Checks that a node only ends the connection: state and actions must be those after an unknown message.
+/// Checks that a node only ends the connection: state and actions must be those after an unknown
+/// message.
 pub fn node_rejects(node: &Node, now: Time, server: usize, message: &Message) -> Checked {
     let after = |frame| {
         let (mut node, mut out) = (node.clone(), Vec::new());
@@ -244,8 +245,8 @@ pub fn node_rejects(node: &Node, now: Time, server: usize, message: &Message) ->
     broken(Rule::Admission, how)
 }
 
-/// Checks a message of a peer that is not admitted. Unless it admits the peer, only that peer gets messages, and no trace is
-/// left after it has disconnected.
+/// Checks a message of a peer that is not admitted. Unless it admits the peer, only that peer gets
+/// messages, and no trace is left after it has disconnected.
 pub fn server_isolates(server: &Server, now: Time, peer: PeerId, message: &Message) -> Checked {
     let (mut with, mut without, mut out) = (server.clone(), server.clone(), Vec::new());
     let received = server::Event::Received {

@@ -1,4 +1,5 @@
-//! The share of worlds that a campaign may excuse. A larger share means that a check or the product has become worse.
+//! The share of worlds that a campaign may excuse. A larger share means that a check or the product
+//! has become worse.
 
 use crate::campaign::Findings;
 use crate::difference::Difference;
@@ -54,7 +55,8 @@ impl fmt::Display for Exception {
     }
 }
 
-/// One column of `budgets.txt`: for each exception, the number of worlds in 100,000 that may need it.
+/// One column of `budgets.txt`: for each exception, the number of worlds in 100,000 that may need
+/// it.
 #[derive(Debug, Clone)]
 pub struct Budgets(BTreeMap<Exception, u64>);
 
@@ -97,7 +99,8 @@ impl Budgets {
 
     /// Returns how many of `worlds` may need an exception.
     ///
-    /// The seeds are a sample, so this adds three standard deviations. An exception without a budget may never occur.
+    /// The seeds are a sample, so this adds three standard deviations. An exception without a
+    /// budget may never occur.
     fn allowed(&self, exception: Exception, worlds: u64) -> u64 {
         let budget = self.0.get(&exception).copied().unwrap_or(0);
         let expected = (budget * worlds).div_ceil(100_000);

@@ -1,4 +1,5 @@
-//! Each function takes the cause of a [limit](crate::Limit) out of a plan. The plan must then do without that limit.
+//! Each function takes the cause of a [limit](crate::Limit) out of a plan. The plan must then do
+//! without that limit.
 
 use crate::device::TIMEOUT;
 use crate::file::Key;
@@ -130,7 +131,8 @@ pub(crate) fn c_programs(plan: &mut Plan) {
 }
 
 /// Every step that restarts the daemon is a cause too.
-/// The last cause is the first start of the daemons, after the device has been added to a running cluster.
+/// The last cause is the first start of the daemons, after the device has been added to a running
+/// cluster.
 pub(crate) fn dead_daemons(plan: &mut Plan) {
     let faults = plan.faults.len();
     remove(plan, |kind| {

@@ -10,7 +10,8 @@ use votequorum::Conf;
 
 /// Time within which a message of a server arrives on a slow connection, in milliseconds.
 const LONGEST_DELAY: u64 = 5_000;
-/// Time by which a new ring may begin later than [`Plan::token`](crate::Plan::token), in milliseconds.
+/// Time by which a new ring may begin later than [`Plan::token`](crate::Plan::token), in
+/// milliseconds.
 const RING_JITTER: u64 = 360;
 /// Highest `quorum.device.timeout` that the longest heartbeat covers, in milliseconds.
 const LONGEST_TIMEOUT: u64 = 150_000;
@@ -46,7 +47,8 @@ impl World {
         overlap.any_side(|side| self.nodes[side].has_old_quorum())
     }
 
-    /// Returns whether the members of both sides have read different votes, and one side needs no grant.
+    /// Returns whether the members of both sides have read different votes, and one side needs no
+    /// grant.
     ///
     /// Whatever the votes are, a server gives its own to one partition.
     pub(crate) fn count_differently(&self, overlap: Overlap) -> bool {
@@ -74,15 +76,18 @@ impl World {
             && self.any_voter(overlap, |voter| !self.nodes[voter].device_runs())
     }
 
-    /// Returns whether a side keeps its vote without a lease, although the other nodes can become quorate.
+    /// Returns whether a side keeps its vote without a lease, although the other nodes can become
+    /// quorate.
     pub(crate) fn keeps_side_unproved_vote(&self, overlap: Overlap) -> bool {
         self.any_voter(overlap, |voter| {
             let node = &self.nodes[voter];
-            // The other nodes can then keep their quorum for longer than the server waits for this one.
+            // The other nodes can then keep their quorum for longer than the server waits for this
+            // one.
             let outlasts_wait = self.is_c_node(voter)
                 && self.plan.sync_timeout > 3 * self.plan.timeout
                 && self.heard_servers(node) == 0;
-            // The absent node has then kept its old quorum. One that was awake when our node left its ring has not.
+            // The absent node has then kept its old quorum. One that was awake when our node left
+            // its ring has not.
             let has_other_slept = overlap.any_side(|side| {
                 let other = &self.nodes[side];
                 side != voter
@@ -102,20 +107,22 @@ impl World {
         })
     }
 
-    /// Returns whether just one configured node is outside the ring of this one. Only then may our nodes keep a vote.
+    /// Returns whether just one configured node is outside the ring of this one. Only then may our
+    /// nodes keep a vote.
     fn lacks_one_node(&self, index: usize) -> bool {
         let node = &self.nodes[index];
         node.votequorum.conf().nodes.len() == node.members().count() + 1
     }
 
-    /// Returns whether another node has started without `wait_for_all`, and has been apart from this one since.
+    /// Returns whether another node has started without `wait_for_all`, and has been apart from
+    /// this one since.
     fn has_missed_restart(&self, index: usize) -> bool {
         let mut others = self.nodes.iter().zip(&self.nodes[index].met_at);
         others.any(|(other, &met_at)| other.started_at > met_at && !other.has_wait_for_all())
     }
 
-    /// Returns whether one side has the vote beside a ring that has all nodes of another list, although the server has
-    /// served that ring while the first side was connected.
+    /// Returns whether one side has the vote beside a ring that has all nodes of another list,
+    /// although the server has served that ring while the first side was connected.
     fn server_knows_rival(&self, overlap: Overlap) -> bool {
         let sides = [overlap.node, overlap.rival].map(|side| &self.nodes[side]);
         overlap.kind == OverlapKind::Serves
@@ -157,7 +164,8 @@ impl World {
             || overlap.kind == OverlapKind::Forming && self.nodes[overlap.node].has_longer_vote
     }
 
-    /// Returns whether a node has been suspended and still relies on its old vote, because qdevice did not withdraw it.
+    /// Returns whether a node has been suspended and still relies on its old vote, because qdevice
+    /// did not withdraw it.
     ///
     /// This happens if qdevice is dead, stopped, restarted or C, or if corosync rejects its polls.
     fn has_stale_vote(&self, overlap: Overlap, voter: usize) -> bool {
@@ -165,7 +173,8 @@ impl World {
         stale.is_some_and(|ring| self.is_vote_of(ring, overlap, voter))
     }
 
-    /// Returns whether the quorum of a node is that of this ring. A forming node claims that of an earlier one.
+    /// Returns whether the quorum of a node is that of this ring. A forming node claims that of an
+    /// earlier one.
     fn is_vote_of(&self, ring: RingId, overlap: Overlap, voter: usize) -> bool {
         self.nodes[voter].votequorum.ring() == ring || overlap.is_claim_of(voter)
     }
@@ -173,7 +182,8 @@ impl World {
 
 /// C programs.
 impl World {
-    /// Returns whether a C node has been suspended, or its daemon stopped, since it connected. It does not notice that.
+    /// Returns whether a C node has been suspended, or its daemon stopped, since it connected. It
+    /// does not notice that.
     pub(crate) fn has_side_missed_suspend(&self, overlap: Overlap) -> bool {
         self.any_c_voter(overlap, |_, node| {
             node.suspended_at.max(node.device.continued_at) > node.device.admitted_at
@@ -206,7 +216,8 @@ impl World {
         })
     }
 
-    /// Returns whether a C node with heuristics has kept its vote without a server, although no server has backed its ring.
+    /// Returns whether a C node with heuristics has kept its vote without a server, although no
+    /// server has backed its ring.
     pub(crate) fn casts_side_vote_of_last_ring(&self, overlap: Overlap) -> bool {
         self.any_c_voter(overlap, |voter, node| {
             let ring = node.votequorum.ring();
@@ -219,7 +230,8 @@ impl World {
         })
     }
 
-    /// Returns whether a side has connected to a server that passes the vote on as the C program does.
+    /// Returns whether a side has connected to a server that passes the vote on as the C program
+    /// does.
     pub(crate) fn depend_on_c_arbiter(&self, overlap: Overlap) -> bool {
         self.any_voter(overlap, |voter| {
             let mut servers = self.servers_of(voter).into_iter();
@@ -243,7 +255,8 @@ impl World {
 
     pub(crate) fn waits_for_c_node(&self, overlap: Overlap) -> bool {
         let node = &self.nodes[overlap.node];
-        // The C program does not repeat a poll that corosync has refused, and waits for its next one.
+        // The C program does not repeat a poll that corosync has refused, and waits for its next
+        // one.
         let has_missed_poll = node.device.cast_for.is_none();
         overlap.kind == OverlapKind::Forming
             && self.is_c_node(overlap.node)
@@ -258,8 +271,8 @@ impl World {
         self.any_voter(overlap, |voter| self.nodes[voter].has_restored_vote)
     }
 
-    /// Returns whether nothing corrects a restored vote. A new process waits for the server's decision before it polls, and
-    /// the C program waits for its next poll.
+    /// Returns whether nothing corrects a restored vote. A new process waits for the server's
+    /// decision before it polls, and the C program waits for its next poll.
     pub(crate) fn has_side_uncorrected_vote(&self, overlap: Overlap) -> bool {
         self.any_voter(overlap, |voter| {
             let node = &self.nodes[voter];
@@ -267,7 +280,8 @@ impl World {
         })
     }
 
-    /// Returns whether a qdevice runs, and corosync accepts its polls. A new process first waits for its servers, for up to a lease.
+    /// Returns whether a qdevice runs, and corosync accepts its polls. A new process first waits
+    /// for its servers, for up to a lease.
     fn can_poll(&self, node: &Node) -> bool {
         let was_busy = node
             .busy_until
@@ -298,10 +312,12 @@ impl World {
         let node = &self.nodes[overlap.node];
         match overlap.kind {
             OverlapKind::Serves => false,
-            // The C program confirms a NACK for a ring that it has left, and keeps its vote until the next decision.
+            // The C program confirms a NACK for a ring that it has left, and keeps its vote until
+            // the next decision.
             _ if self.is_c_node(overlap.node) => true,
             OverlapKind::Forming => {
-                // corosync names a new ring only when that has the token, and until then refuses every poll.
+                // corosync names a new ring only when that has the token, and until then refuses
+                // every poll.
                 let cannot_withdraw = !node.is_announced && node.device.has_refused_withdrawal;
                 let has_withdrawn =
                     !node.casts() || !node.votequorum.awaits_poll() || cannot_withdraw;
@@ -313,7 +329,8 @@ impl World {
         }
     }
 
-    /// Returns whether the server has had to wait for the confirmation of our node, before it gave the vote to the rival.
+    /// Returns whether the server has had to wait for the confirmation of our node, before it gave
+    /// the vote to the rival.
     fn was_asked(&self, overlap: Overlap) -> bool {
         let node = &self.nodes[overlap.node];
         let rival = &self.nodes[overlap.rival];
@@ -327,7 +344,8 @@ impl World {
                 .is_some_and(|at| at < rival.device.first_ack.1)
     }
 
-    /// Returns whether something has prolonged the time without the token, or shortened the wait of the servers.
+    /// Returns whether something has prolonged the time without the token, or shortened the wait of
+    /// the servers.
     fn has_second_event(&self, overlap: Overlap) -> bool {
         let node = &self.nodes[overlap.node];
         let is_delayed = self.now > node.token_at + self.plan.token + RING_JITTER;
@@ -347,10 +365,11 @@ impl World {
         has_member_left || has_forgotten || (is_delayed || has_member_moved) && was_out_of_reach
     }
 
-    /// Returns whether a node has connected again after the rival had got the vote, or in that moment.
+    /// Returns whether a node has connected again after the rival had got the vote, or in that
+    /// moment.
     ///
-    /// A server does not wait for the confirmation of a connection that a new one has replaced. The node hears of its
-    /// admission a little later.
+    /// A server does not wait for the confirmation of a connection that a new one has replaced. The
+    /// node hears of its admission a little later.
     fn has_returned_too_late(&self, overlap: Overlap) -> bool {
         let node = &self.nodes[overlap.node];
         let (_, first_ack_at) = self.nodes[overlap.rival].device.first_ack;
@@ -363,7 +382,8 @@ impl World {
 
 /// The nodes of an overlap.
 impl World {
-    /// Returns whether something holds for a node whose vote a side counts, or has counted for its claim.
+    /// Returns whether something holds for a node whose vote a side counts, or has counted for its
+    /// claim.
     fn any_voter(&self, overlap: Overlap, holds: impl Fn(usize) -> bool) -> bool {
         overlap.any_side(|side| {
             self.nodes[side].members().any(|member| {

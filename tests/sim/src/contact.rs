@@ -9,7 +9,8 @@ use libqdevice::vote::Finding;
 use libqdevice::wire::Message;
 use std::ops::Range;
 
-/// Milliseconds since the last message of a node that surely answers. A timer can precede a message of the same moment.
+/// Milliseconds since the last message of a node that surely answers. A timer can precede a message
+/// of the same moment.
 const ANSWERING: Range<u64> = 1..950;
 
 impl World {

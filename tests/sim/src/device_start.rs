@@ -12,7 +12,8 @@ use libqdevice::client::{ClusterConfig, CmapSnapshot, CmapValue, Corosync, Node,
 use votequorum::{Conf, Refusal};
 
 impl World {
-    /// Starts the qdevice process, as systemd does. The process registers and receives the current membership.
+    /// Starts the qdevice process, as systemd does. The process registers and receives the current
+    /// membership.
     pub(crate) fn start_device(&mut self, node: usize) {
         let node_state = &self.nodes[node];
         if !node_state.powered
@@ -94,7 +95,8 @@ impl World {
         Some(DeviceProgram::Ours(Box::new(client)))
     }
 
-    /// Registers the device of a node. Returns false if votequorum refuses, or cannot reply for lack of the token.
+    /// Registers the device of a node. Returns false if votequorum refuses, or cannot reply for
+    /// lack of the token.
     pub(crate) fn register(&mut self, node: usize) -> bool {
         let has_token = self.has_token(node);
         let votequorum = &mut self.nodes[node].votequorum;
@@ -122,7 +124,8 @@ impl World {
                 .iter()
                 .position(|one| one.name == name)
                 .map(|at| old.swap_remove(at));
-            // The name may lead to another server now, but a vote that the last process left is from the old one.
+            // The name may lead to another server now, but a vote that the last process left is
+            // from the old one.
             let watch = known.as_ref().and_then(|one| watches.get(&one.arbiter));
             if let Some(watch) = watch.cloned() {
                 watches.entry(arbiter).or_insert(watch);
@@ -140,7 +143,8 @@ impl World {
         node_state.device.watches = watches;
     }
 
-    /// Adds a connection for each server on which the nodes have agreed, if corosync.conf does not contain it.
+    /// Adds a connection for each server on which the nodes have agreed, if corosync.conf does not
+    /// contain it.
     pub(crate) fn add_connections(&mut self, node: usize) {
         let node_state = &mut self.nodes[node];
         let hosts = node_state.device.ours().into_iter().flat_map(Node::hosts);
@@ -183,7 +187,8 @@ impl World {
         file
     }
 
-    /// Runs `join` on a node: its file gets a device with these servers, and its qdevice waits for the others.
+    /// Runs `join` on a node: its file gets a device with these servers, and its qdevice waits for
+    /// the others.
     pub(crate) fn join(&mut self, node: usize, list: Vec<usize>) {
         let votes = self.plan.usual_votes();
         let node_state = &mut self.nodes[node];
@@ -192,7 +197,8 @@ impl World {
         self.reload_ring(node);
     }
 
-    /// Reloads corosync.conf in the ring of a node, or tries again later. Does nothing if the node is off.
+    /// Reloads corosync.conf in the ring of a node, or tries again later. Does nothing if the node
+    /// is off.
     pub(crate) fn reload_ring(&mut self, node: usize) {
         if !self.nodes[node].powered {
             return;

@@ -32,29 +32,36 @@ pub enum Difference {
     NewServer,
     /// Other nodes may be quorate by another list.
     OtherList,
-    /// A vote, or the wait for one in a new ring, has ended with its lease. `wait_for_all` makes that last.
+    /// A vote, or the wait for one in a new ring, has ended with its lease. `wait_for_all` makes
+    /// that last.
     LeaseEnded,
     /// A C node with `2nodelms` may still have the vote.
     CNodeKeepsVote,
     /// A node withdraws its vote when the device is removed from corosync.conf.
     RemovedDevice,
-    /// With `lms`, returning nodes do not take the vote from a partition that cannot say that it has no use for it.
+    /// With `lms`, returning nodes do not take the vote from a partition that cannot say that it
+    /// has no use for it.
     Newcomer,
-    /// The round trip is longer than 0.4 times `quorum.device.timeout`, or has jumped to nearly that.
+    /// The round trip is longer than 0.4 times `quorum.device.timeout`, or has jumped to nearly
+    /// that.
     SlowLink,
     /// A server that has just started waits for votes that it may have given before.
     RestartedServer,
-    /// A C server with `lms` or `2nodelms` has refused a node that reconnected early, and never decides again.
+    /// A C server with `lms` or `2nodelms` has refused a node that reconnected early, and never
+    /// decides again.
     EarlyAtCServer,
     /// votequorum stops waiting for the vote before the server has given up a dead node.
     ShortSyncTimeout,
-    /// A node was added or has booted, and corosync expects the vote of the device sooner than with the C programs.
+    /// A node was added or has booted, and corosync expects the vote of the device sooner than with
+    /// the C programs.
     EarlierReload,
     /// The corosync of a loser refuses polls until `sync_timeout`, so its NACK is not confirmed.
     BusyLoser,
-    /// A node has polled against without the token, and votequorum counts that poll only after the vote of the next ring.
+    /// A node has polled against without the token, and votequorum counts that poll only after the
+    /// vote of the next ring.
     LateWithdrawal,
-    /// A node expects too many votes, and the poll against at its stop has passed them on to the others.
+    /// A node expects too many votes, and the poll against at its stop has passed them on to the
+    /// others.
     PollAtStop,
 }
 
@@ -109,13 +116,14 @@ impl Difference {
 
 /// Facts about the time since a partition last served.
 ///
-/// Its cause may concern a node that has never been quorate. [`Node::lost_quorum_by`] instead is the cause of one node's loss,
-/// which may have happened while another partition served.
+/// Its cause may concern a node that has never been quorate. [`Node::lost_quorum_by`] instead is
+/// the cause of one node's loss, which may have happened while another partition served.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Outage {
     first_cause: Option<Difference>,
     next_search_at: u64,
-    /// Whether votequorum has failed to count a vote. Its next count begins the wait for all nodes, which hides that.
+    /// Whether votequorum has failed to count a vote. Its next count begins the wait for all nodes,
+    /// which hides that.
     has_missed_vote: bool,
 }
 
@@ -141,7 +149,8 @@ impl World {
         }
     }
 
-    /// Remembers the first difference that keeps a cluster with `wait_for_all` from serving, until it serves again.
+    /// Remembers the first difference that keeps a cluster with `wait_for_all` from serving, until
+    /// it serves again.
     pub(crate) fn note_outage(&mut self) {
         // Before the first vote, many differences apply to every cluster.
         if self.serves() || self.now < FIRST_VOTE {
@@ -214,7 +223,8 @@ impl World {
         self.partitions.iter().find_map(of_partition)
     }
 
-    /// Records a quorum notification, and the first difference that has kept the node from being quorate.
+    /// Records a quorum notification, and the first difference that has kept the node from being
+    /// quorate.
     pub(crate) fn note_quorum(&mut self, node: usize, quorate: bool) {
         let was_quorate = std::mem::replace(&mut self.nodes[node].claims_quorum, quorate);
         self.nodes[node].device.has_missed_claim = false;
@@ -229,8 +239,9 @@ impl World {
         };
     }
 
-    /// Returns whether a node has several servers, and half of them or more are unsure: each is out of reach, has just returned, is the C
-    /// program, or leaves its vote with another partition as that program does.
+    /// Returns whether a node has several servers, and half of them or more are unsure: each is out
+    /// of reach, has just returned, is the C program, or leaves its vote with another partition as
+    /// that program does.
     fn lacks_server(&self, node: usize) -> bool {
         let is_impaired = |&name: &usize| {
             let server = self.nodes[node].arbiter(name);
@@ -299,8 +310,8 @@ impl World {
         }
     }
 
-    /// Returns whether a partition without a server has the votes that its corosync expected after a reload for a new node,
-    /// or after the boot of a member.
+    /// Returns whether a partition without a server has the votes that its corosync expected after
+    /// a reload for a new node, or after the boot of a member.
     fn lacks_newly_expected_vote(&self) -> bool {
         let adds_node = |fault: &Fault| matches!(fault.kind, FaultKind::Edit(Key::AddNode(_)));
         let lacks_vote = |members: &Vec<usize>| {
@@ -315,9 +326,11 @@ impl World {
         self.partitions.iter().any(lacks_vote)
     }
 
-    /// Returns whether all nodes are together and cast the vote, but wait for more votes than exist.
+    /// Returns whether all nodes are together and cast the vote, but wait for more votes than
+    /// exist.
     ///
-    /// One node has shortened its list alone. The others have counted their vote once more, with the larger device of that list.
+    /// One node has shortened its list alone. The others have counted their vote once more, with
+    /// the larger device of that list.
     fn expects_votes_of_larger_device(&self) -> bool {
         let edits_alone = |fault: &Fault| matches!(fault.kind, FaultKind::AddNode(_));
         let waits_in_vain = |node: &Node| {
@@ -338,7 +351,8 @@ impl World {
         running.any(Arbiter::has_heard_different_lists)
     }
 
-    /// Returns whether a node has just reconnected, so that it hears of a node that does not wait for all before its vote is renewed.
+    /// Returns whether a node has just reconnected, so that it hears of a node that does not wait
+    /// for all before its vote is renewed.
     fn has_just_heard_of_lost_proof(&self, index: usize) -> bool {
         self.now <= self.nodes[index].device.admitted_at + self.longest_round_trip()
             && self.plan.algorithm == Algorithm::Lms
@@ -351,7 +365,8 @@ impl World {
         self.arbiters.iter().any(Arbiter::has_heard_different_lists)
     }
 
-    /// Returns whether the round trip is above the limit, or has risen faster than the heartbeat could follow.
+    /// Returns whether the round trip is above the limit, or has risen faster than the heartbeat
+    /// could follow.
     fn is_link_too_slow(&self, index: usize) -> bool {
         let (node, timeout) = (&self.nodes[index], self.timeout_of(index));
         let steady = 2 * (node.congestion + self.plan.latency.1 + self.plan.distance);
@@ -359,7 +374,8 @@ impl World {
         steady * 10 > timeout * 4 || longest * 5 > timeout && self.has_just_timed_out(node)
     }
 
-    /// Returns whether votequorum has just given up a device that runs, and that has cost the quorum.
+    /// Returns whether votequorum has just given up a device that runs, and that has cost the
+    /// quorum.
     fn has_just_timed_out(&self, node: &Node) -> bool {
         node.lost_quorum_at == self.now && node.device_runs() && !node.votequorum.flags().alive
     }
@@ -371,7 +387,8 @@ impl World {
         self.has_just_timed_out(&self.nodes[index]) && self.plan.sync_timeout < wait
     }
 
-    /// Returns whether one of our nodes has got a vote that it must not cast, and cannot tell that to its server.
+    /// Returns whether one of our nodes has got a vote that it must not cast, and cannot tell that
+    /// to its server.
     pub(crate) fn has_withheld_vote(&self) -> bool {
         !self.reports_useless_votes() && self.withholds_ack()
     }
@@ -388,7 +405,8 @@ impl World {
         (self.plan.c_nodes..self.nodes.len()).any(withholds)
     }
 
-    /// Returns whether one of our servers has just started, and this node is connected but another one is not.
+    /// Returns whether one of our servers has just started, and this node is connected but another
+    /// one is not.
     fn waits_for_restarted_server(&self, index: usize) -> bool {
         let node = &self.nodes[index];
         let is_recovering = |&name: &usize| {
@@ -403,7 +421,8 @@ impl World {
             && self.nodes.iter().any(is_absent)
     }
 
-    /// Returns whether a C server with `lms` or `2nodelms` has refused one of our nodes, although no node has the vote.
+    /// Returns whether a C server with `lms` or `2nodelms` has refused one of our nodes, although
+    /// no node has the vote.
     fn has_c_server_refused_all(&self) -> bool {
         let is_refused = |node: &Node| {
             let has_nack = |(server, watch): (&usize, &ClientWatch)| {
@@ -432,10 +451,12 @@ impl World {
         }
     }
 
-    /// Returns whether a node has a new server that has never given it the vote, and some node is not connected.
+    /// Returns whether a node has a new server that has never given it the vote, and some node is
+    /// not connected.
     pub(crate) fn has_absent_node_at_new_server(&self) -> bool {
         let has_new_server = |(index, node): (usize, &Node)| {
-            // Before the first agreement, each of several servers is new to a node that has had the vote of another one.
+            // Before the first agreement, each of several servers is new to a node that has had the
+            // vote of another one.
             let has_several_new = node.list.len() > 1 && !node.has_agreed();
             node.list.iter().any(|&name| {
                 let is_new = name >= self.plan.servers || has_several_new;
@@ -446,7 +467,8 @@ impl World {
         self.nodes.iter().enumerate().any(has_new_server) && self.nodes.iter().any(is_absent)
     }
 
-    /// Returns whether the NACKs are under way with which a server begins to wait for nodes that come from another one.
+    /// Returns whether the NACKs are under way with which a server begins to wait for nodes that
+    /// come from another one.
     pub(crate) fn has_just_heard_of_other_server(&self) -> bool {
         let mut times = self.arbiters.iter().filter_map(|one| one.heard_of_other_at);
         times.any(|at| self.now <= at + self.longest_round_trip())
@@ -459,7 +481,8 @@ impl World {
         running.any(|node| node.device.is_joining && is_apart(node))
     }
 
-    /// Returns whether the nodes name different servers, or have not agreed on those that they name.
+    /// Returns whether the nodes name different servers, or have not agreed on those that they
+    /// name.
     fn counts_other_servers(&self) -> bool {
         self.nodes.iter().any(|node| {
             let is_listed = |slot: usize| slot < node.list.len();
@@ -477,7 +500,8 @@ impl World {
     }
 }
 
-/// Returns whether one of our nodes casts enough votes after a withdrawal without the token, and votequorum has not counted them.
+/// Returns whether one of our nodes casts enough votes after a withdrawal without the token, and
+/// votequorum has not counted them.
 ///
 /// Old messages have then begun the wait for all nodes, and ended it without a new count.
 fn has_uncounted_vote(node: &Node) -> bool {

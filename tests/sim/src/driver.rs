@@ -1,4 +1,5 @@
-//! Turns the state of a votequorum into the events that `corosync-qdevice` passes to its state machine.
+//! Turns the state of a votequorum into the events that `corosync-qdevice` passes to its state
+//! machine.
 
 use libqdevice::base::{NodeId, NodeInfo, NodeList, NodeState, Quorate};
 use libqdevice::client::{CastFault, Corosync, NodeVotes, RunningVotes, StartFacts, VoteFacts};

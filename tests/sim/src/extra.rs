@@ -6,7 +6,8 @@ use crate::rng::Rng;
 /// Kind of faults that a campaign can add.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub enum Extra {
-    /// Administrators change the list of servers on each node at any time. In the end all nodes have the same one.
+    /// Administrators change the list of servers on each node at any time. In the end all nodes
+    /// have the same one.
     Lists,
     /// One server after the other is added, replaced or renamed, on one node after the other.
     Steps,
@@ -26,7 +27,8 @@ pub enum Extra {
     CServers,
     /// `wait_for_all` is on.
     WaitForAll,
-    /// The network splits for good, and most other faults happen a few seconds before or after that.
+    /// The network splits for good, and most other faults happen a few seconds before or after
+    /// that.
     Burst,
     /// The port of a node goes down, comes up for a moment, and goes down again.
     Bounces,
@@ -165,7 +167,8 @@ impl Plan {
         self.faults.push(Fault { at, duration, kind });
     }
 
-    /// Prepares a plan in which the lists of servers change. `spare` is the number of further servers.
+    /// Prepares a plan in which the lists of servers change. `spare` is the number of further
+    /// servers.
     fn allow_lists(&mut self, spare: usize) {
         // A C qdevice can use only one server.
         self.c_nodes = 0;

@@ -7,7 +7,8 @@ use votequorum::{Conf, Device, TieBreaker};
 /// Votes in corosync.conf.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Votes {
-    /// `quorum_votes` of the nodes that the file lists at first. Any further node of the plan is not installed yet.
+    /// `quorum_votes` of the nodes that the file lists at first. Any further node of the plan is
+    /// not installed yet.
     pub nodes: Vec<u32>,
     /// `quorum.device.votes`.
     pub device: Option<u32>,
@@ -52,7 +53,8 @@ pub enum Key {
     AddNode(usize),
     /// The node list loses a node. `expected_votes` falls with it.
     RemoveNode(usize),
-    /// The file gets a device with these `votes` and `expected_votes`, and loses the keys that contradict it.
+    /// The file gets a device with these `votes` and `expected_votes`, and loses the keys that
+    /// contradict it.
     AddDevice(Option<u32>, Option<u32>),
     /// The file loses its device.
     RemoveDevice(OldQuorum),

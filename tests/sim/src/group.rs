@@ -22,7 +22,8 @@ impl World {
         }
     }
 
-    /// Sends the text of a qdevice process to its group, or tries again later. corosync discards a few texts.
+    /// Sends the text of a qdevice process to its group, or tries again later. corosync discards a
+    /// few texts.
     pub(crate) fn announce(&mut self, node: usize, incarnation: u64, text: Vec<u8>) {
         if self.nodes[node].device.incarnation != incarnation {
             return;

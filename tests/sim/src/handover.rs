@@ -1,4 +1,5 @@
-//! Checks the two messages with which a partition loses the vote: the server's NACK, and the node's confirmation.
+//! Checks the two messages with which a partition loses the vote: the server's NACK, and the node's
+//! confirmation.
 
 use crate::invariants::{Checked, Rule, broken};
 use crate::link::Link;
@@ -11,7 +12,8 @@ impl World {
         let node = &self.nodes[link.node];
         let members: Vec<usize> = node.members().collect();
         let is_outside = |index: usize| !members.contains(&index);
-        // A node that has died is quorate for the server until it times out. A majority that has just formed will be quorate.
+        // A node that has died is quorate for the server until it times out. A majority that has
+        // just formed will be quorate.
         let seems_quorate = |other: &Link| {
             let configured = node.votequorum.conf().nodes.len();
             other.has_reported_quorum
@@ -38,7 +40,8 @@ impl World {
         broken(Rule::ServingKeepsVote, how)
     }
 
-    /// Returns whether a rule of the administrator, or a doubt about the configuration, lets the server move the vote.
+    /// Returns whether a rule of the administrator, or a doubt about the configuration, lets the
+    /// server move the vote.
     fn may_move_vote(&self) -> bool {
         self.plan.heuristics
             || self.follows_tie_breaker()
@@ -61,7 +64,8 @@ impl World {
             .watches
             .values()
             .any(|watch| watch.has_nack(node.votequorum.ring()));
-        // The qdevice cannot know of a notification that is still under way, or that came before its start.
+        // The qdevice cannot know of a notification that is still under way, or that came before
+        // its start.
         let is_informed = node.notified_at < self.now && !node.device.has_missed_claim;
         let claims_by_vote =
             node.claims_quorum && (node.votequorum.is_syncing() || node.needs_vote());
@@ -73,7 +77,8 @@ impl World {
         broken(Rule::CountedWithdrawal, how)
     }
 
-    /// Returns whether a node's ring has failed to form for two thirds of `sync_timeout`. Clocks may be 1 % fast.
+    /// Returns whether a node's ring has failed to form for two thirds of `sync_timeout`. Clocks
+    /// may be 1 % fast.
     pub(crate) fn is_stuck(&self, index: usize) -> bool {
         let since = self.nodes[index].device.forming_since;
         since.is_some_and(|since| self.now >= since + self.plan.sync_timeout * 65 / 100)

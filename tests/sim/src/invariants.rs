@@ -16,13 +16,16 @@ use std::fmt;
 pub enum Rule {
     /// At any time, at most one partition of a cluster is quorate and can provide service.
     OnePartition,
-    /// No node claims quorum in a forming ring while another partition serves. Where a limit allows it, the claim has a bound.
+    /// No node claims quorum in a forming ring while another partition serves. Where a limit allows
+    /// it, the claim has a bound.
     FormingClaim,
     /// No node that has lost the token is still quorate while another partition serves.
     ClaimWithoutToken,
-    /// A node confirms a NACK only when its applications have heard that it has lost the quorum that the vote gave it.
+    /// A node confirms a NACK only when its applications have heard that it has lost the quorum
+    /// that the vote gave it.
     CountedWithdrawal,
-    /// Without heuristics, the server does not take the vote from the only partition that is quorate.
+    /// Without heuristics, the server does not take the vote from the only partition that is
+    /// quorate.
     ServingKeepsVote,
     /// A partition that has fallen silent does not win a tie against one that answers.
     SilentWinner,
@@ -30,21 +33,23 @@ pub enum Rule {
     Cause,
     /// The server sends ACK only after all NACKs of the round are confirmed.
     LosersFirst,
-    /// A node casts the vote only for a ring for which the server sent ACK. With several servers, it
-    /// withdraws the vote as soon as half of them or fewer back it.
+    /// A node casts the vote only for a ring for which the server sent ACK. With several servers,
+    /// it withdraws the vote as soon as half of them or fewer back it.
     OwnRing,
-    /// A message of a peer that is not admitted changes no vote, no stored file and no other connection.
+    /// A message of a peer that is not admitted changes no vote, no stored file and no other
+    /// connection.
     Admission,
     /// A stable partition that should have the vote gets it in time and keeps it.
     Liveness,
     /// A partition that cannot become quorate never takes the vote from one that is.
     UselessHandover,
-    /// When all nodes are together with the same corosync.conf, can store, and reach its servers, the vote counts within 30 s,
-    /// whatever they had stored.
+    /// When all nodes are together with the same corosync.conf, can store, and reach its servers,
+    /// the vote counts within 30 s, whatever they had stored.
     StoredState,
     /// A single short fault does not cost the quorum.
     Availability,
-    /// Where the C programs end with one partition that serves, ours do too, unless a listed difference explains it.
+    /// Where the C programs end with one partition that serves, ours do too, unless a listed
+    /// difference explains it.
     BesideC,
     /// A peer can occupy only a limited amount of the server's memory.
     Memory,
@@ -200,7 +205,8 @@ impl ClientWatch {
     }
 }
 
-/// Checks [`Rule::OwnRing`] when a node casts or keeps the vote for `ring`: more than half of its servers must have sent ACK.
+/// Checks [`Rule::OwnRing`] when a node casts or keeps the vote for `ring`: more than half of its
+/// servers must have sent ACK.
 ///
 /// # Errors
 ///
@@ -283,7 +289,8 @@ impl ServerWatch {
 
     /// Checks that the actions of the server obey [`Rule::LosersFirst`].
     ///
-    /// One call can end a round by a timer, and then begin the next. So a NACK may follow the ACK if its client has confirmed one before.
+    /// One call can end a round by a timer, and then begin the next. So a NACK may follow the ACK
+    /// if its client has confirmed one before.
     pub fn check_actions(&mut self, actions: &[server::Action]) -> Checked {
         // Clusters of the clients whose last vote is ACK.
         let mut acks = BTreeMap::new();

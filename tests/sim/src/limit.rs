@@ -1,7 +1,7 @@
 //! The limits in `docs/design/split-brain.md`. They are the only exceptions of the checks.
 //!
-//! A limit is data: the steps that cause it, the nodes that it concerns, and how long each result may last. The checks and
-//! the tables of the manual both read this list.
+//! A limit is data: the steps that cause it, the nodes that it concerns, and how long each result
+//! may last. The checks and the tables of the manual both read this list.
 
 use crate::causes;
 use crate::overlap::Overlap;
@@ -15,15 +15,18 @@ pub(crate) enum Bound {
     Correction,
     /// `quorum.device.timeout`.
     Timeout,
-    /// The time for which a server waits for the lease of a node. The lease itself is a little shorter.
+    /// The time for which a server waits for the lease of a node. The lease itself is a little
+    /// shorter.
     Lease,
     /// The time for which a C node without an answer keeps its vote.
     CVote,
-    /// The lease if the node hears no server and holds up its ring itself. Otherwise `sync_timeout`.
+    /// The lease if the node hears no server and holds up its ring itself. Otherwise
+    /// `sync_timeout`.
     Decision,
     /// `quorum.device.sync_timeout`.
     SyncTimeout,
-    /// As long as the cause lasts, and then for the round trip in which the node learns that it has lost the vote.
+    /// As long as the cause lasts, and then for the round trip in which the node learns that it has
+    /// lost the vote.
     Unbounded,
 }
 
@@ -78,7 +81,8 @@ impl Excuse {
         }
     }
 
-    /// Returns an excuse for a split brain. The node may then also claim its quorum while its next ring forms.
+    /// Returns an excuse for a split brain. The node may then also claim its quorum while its next
+    /// ring forms.
     const fn serve(bound: Bound, concerns: fn(&World, Overlap) -> bool) -> Self {
         Self {
             serve: Some(bound),
@@ -199,7 +203,8 @@ limits! {
     /// corosync has not yet told applications of a withdrawn vote.
     LateNotification = "late-notification",
         Excuse::claim(Bound::Decision, World::is_withdrawal_uncounted);
-    /// A server chooses a partition before it has heard that it has lost its quorum, and now waits for all nodes.
+    /// A server chooses a partition before it has heard that it has lost its quorum, and now waits
+    /// for all nodes.
     LateReport = "late-report",
         Excuse::NOTHING.or_outage().caused_by(causes::wait_for_all);
     /// A server with `dpd_enabled=off` waits for a C node whose connection has ended unnoticed.
@@ -214,7 +219,8 @@ impl Limit {
         Self::ALL.into_iter().find(|limit| limit.name() == name)
     }
 
-    /// Returns the results that the limit allows and their longest durations, as the manual states them.
+    /// Returns the results that the limit allows and their longest durations, as the manual states
+    /// them.
     #[must_use]
     pub fn results(self) -> String {
         let excuse = self.excuse();
@@ -230,7 +236,8 @@ impl Limit {
         results.join("; ")
     }
 
-    /// Returns the plan without the cause of this limit. `None` if only the order of events causes it.
+    /// Returns the plan without the cause of this limit. `None` if only the order of events causes
+    /// it.
     #[must_use]
     pub fn without_cause(self, plan: &Plan) -> Option<Plan> {
         let mut plan = plan.clone();

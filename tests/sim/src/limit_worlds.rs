@@ -21,7 +21,8 @@ const LATER: u64 = 25_000;
 impl Limit {
     /// Returns the world of this limit.
     ///
-    /// Some limits need a fault at the right moment, so this chooses the first of several moments at which the limit occurs.
+    /// Some limits need a fault at the right moment, so this chooses the first of several moments
+    /// at which the limit occurs.
     #[must_use]
     pub fn world(self) -> Plan {
         let with_shift = |seed| Plan {
@@ -262,7 +263,8 @@ impl Limit {
                     ],
                 )
             },
-            // Node 2 gets the vote back without the token. Its daemon is killed before the next ring.
+            // Node 2 gets the vote back without the token. Its daemon is killed before the next
+            // ring.
             Self::UncorrectedVote => Plan {
                 token: 6_600,
                 ..two(
@@ -274,7 +276,8 @@ impl Limit {
                     ],
                 )
             },
-            // Node 3 gets the vote back without the token. It is not quorate yet, so it confirms its NACK at once.
+            // Node 3 gets the vote back without the token. It is not quorate yet, so it confirms
+            // its NACK at once.
             Self::RestoredVote => Plan {
                 token: 6_600,
                 latency: (0, 0),

@@ -1,4 +1,5 @@
-//! TCP connection between a node and the server. It may be slow, stall or break, but it keeps messages in order.
+//! TCP connection between a node and the server. It may be slow, stall or break, but it keeps
+//! messages in order.
 
 use libqdevice::base::NodeId;
 use libqdevice::server::PeerId;

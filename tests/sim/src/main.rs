@@ -1,4 +1,5 @@
-//! Runs many simulations with `cargo run --profile campaign -p sim -- --worlds 100000`. `-- --seed 17` shows one.
+//! Runs many simulations with `cargo run --profile campaign -p sim -- --worlds 100000`.
+//! `-- --seed 17` shows one.
 
 use clap::{Args, Parser};
 use sim::{
@@ -8,7 +9,8 @@ use sim::{
 use std::num::NonZeroUsize;
 use std::process::ExitCode;
 
-/// Simulates clusters. By default, settings, programs, faults and the steps of administrators are all random.
+/// Simulates clusters. By default, settings, programs, faults and the steps of administrators are
+/// all random.
 #[derive(Parser)]
 #[expect(clippy::struct_excessive_bools, reason = "options of the command line")]
 struct Cli {
@@ -33,7 +35,8 @@ struct Cli {
     /// Shows the events of the world in which a limit of docs/design/split-brain.md occurs
     #[arg(long, group = "one", value_parser = parse_limit)]
     limit: Option<Limit>,
-    /// Plays a named plan, or all, with our programs and with C programs. Shows how long two partitions serve, or none
+    /// Plays a named plan, or all, with our programs and with C programs. Shows how long two
+    /// partitions serve, or none
     #[arg(long, group = "one")]
     scenario: Option<String>,
     /// Also shows all events of the scenario

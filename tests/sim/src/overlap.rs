@@ -1,4 +1,5 @@
-//! Finds nodes that claim quorum beside another partition, and charges that time to the limits that allow it.
+//! Finds nodes that claim quorum beside another partition, and charges that time to the limits that
+//! allow it.
 
 use crate::invariants::{ActiveNode, Checked, Rule, broken, one_partition};
 use crate::limit::{Bound, Limit};
@@ -6,13 +7,13 @@ use crate::world::World;
 use libqdevice::base::{RingId, vote_times};
 use std::collections::BTreeMap;
 
-/// Time that a notification of a new ring and the following poll may take, in milliseconds. A node repeats a poll after
-/// 100 ms if corosync was busy.
+/// Time that a notification of a new ring and the following poll may take, in milliseconds. A node
+/// repeats a poll after 100 ms if corosync was busy.
 pub(crate) const NOTIFICATION_TIME: u64 = 150;
 /// Time that qdevice needs to correct a restored vote, in milliseconds.
 ///
-/// If another node of the ring has the vote too, nothing tells qdevice, and it repeats its poll 20 ms after the last
-/// notification.
+/// If another node of the ring has the vote too, nothing tells qdevice, and it repeats its poll
+/// 20 ms after the last notification.
 const CORRECTION: u64 = 22;
 
 /// A node that is quorate, or claims so, beside a node of another partition that serves.
@@ -29,14 +30,16 @@ pub(crate) enum OverlapKind {
     Serves,
     /// It reports its old quorum while its new ring forms.
     Forming,
-    /// Its ring has lost the token. Totem alone decides when the next one begins, so no bound applies.
+    /// Its ring has lost the token. Totem alone decides when the next one begins, so no bound
+    /// applies.
     WithoutToken,
 }
 
 /// Time that the limits have allowed so far, in milliseconds.
 #[derive(Debug, Default)]
 pub(crate) struct Accounts {
-    /// Time for which a node has overlapped with others in one of its rings, by limit and its length at that moment.
+    /// Time for which a node has overlapped with others in one of its rings, by limit and its
+    /// length at that moment.
     spent: BTreeMap<(Account, Limit, u64), u64>,
     /// Last time at which the cause of an unbounded limit has concerned a node.
     concerned_until: BTreeMap<(usize, RingId), u64>,
@@ -47,8 +50,8 @@ pub(crate) struct Accounts {
 type Account = (usize, RingId, OverlapKind);
 
 impl World {
-    /// Checks [`Rule::OnePartition`], [`Rule::FormingClaim`] and [`Rule::ClaimWithoutToken`] for the next `length`
-    /// milliseconds, in which nothing changes.
+    /// Checks [`Rule::OnePartition`], [`Rule::FormingClaim`] and [`Rule::ClaimWithoutToken`] for
+    /// the next `length` milliseconds, in which nothing changes.
     ///
     /// The caller must first handle all events of the current time.
     pub(crate) fn check_overlaps(&mut self, length: u64) -> Checked {
@@ -87,7 +90,8 @@ impl World {
                 .filter(|&&rival| !members.contains(&self.nodes[rival].id))
                 .map(|&rival| Overlap { kind, node, rival })
                 .collect();
-            // A ring without the token has ended. One that waits for no qdevice forms as soon as the token arrives.
+            // A ring without the token has ended. One that waits for no qdevice forms as soon as
+            // the token arrives.
             let awaits_poll = self.nodes[node]
                 .members()
                 .any(|member| self.nodes[member].votequorum.awaits_poll());
@@ -177,7 +181,8 @@ impl World {
         })
     }
 
-    /// Returns for how long the ring of a node has been forming. The timers of corosync stand still during a suspend.
+    /// Returns for how long the ring of a node has been forming. The timers of corosync stand still
+    /// during a suspend.
     fn time_in_ring(&self, node: usize) -> u64 {
         let members = self.nodes[node].members().map(|member| &self.nodes[member]);
         let begin = members.map(|member| member.entered_at.max(member.resumed_at));
@@ -217,13 +222,15 @@ impl World {
         length + length / 100 + NOTIFICATION_TIME
     }
 
-    /// Returns for how long a node waits for a silent server. A lease is renewed only when the reply has arrived.
+    /// Returns for how long a node waits for a silent server. A lease is renewed only when the
+    /// reply has arrived.
     pub(crate) fn longest_lease(&self) -> u64 {
         let silent = vote_times::silent(self.plan.longest_heartbeat());
         u64::from(silent.0) + self.longest_round_trip()
     }
 
-    /// Returns whether a ring waits for our qdevice, which hears no server. A node that hears them waits for their decision.
+    /// Returns whether a ring waits for our qdevice, which hears no server. A node that hears them
+    /// waits for their decision.
     fn lacks_only_servers(&self, index: usize) -> bool {
         let node = &self.nodes[index];
         node.votequorum.awaits_poll() && !self.is_c_node(index) && self.heard_servers(node) == 0

@@ -1,9 +1,11 @@
-//! Plain worlds: only our programs, default settings, and no administrator. No limit allows two partitions to serve in them.
+//! Plain worlds: only our programs, default settings, and no administrator. No limit allows two
+//! partitions to serve in them.
 
 use crate::plan::{FaultKind, Plan};
 use libqdevice::base::Algorithm;
 
-/// `token` and `consensus` together, in milliseconds: by default and with pcs, as crmsh sets them, and as guides for clouds do.
+/// `token` and `consensus` together, in milliseconds: by default and with pcs, as crmsh sets them,
+/// and as guides for clouds do.
 pub(crate) const RING_TIMES: [u64; 4] = [6_600, 11_000, 22_000, 66_000];
 
 impl Plan {
@@ -42,7 +44,8 @@ impl Plan {
     }
 }
 
-/// Returns whether something can happen without an administrator. A service manager restarts daemons, but suspends no node.
+/// Returns whether something can happen without an administrator. A service manager restarts
+/// daemons, but suspends no node.
 fn is_failure(kind: &FaultKind) -> bool {
     kind.is_of_server() && !matches!(kind, FaultKind::MoveServer | FaultKind::RestoreServer)
         || matches!(

@@ -4,8 +4,8 @@ use crate::plan::{Fault, FaultKind, Plan};
 use crate::rng::Rng;
 use libqdevice::base::{Algorithm, NodeId, TieBreaker};
 
-/// Longest time for which a short fault may interrupt the service, in milliseconds. Covers a membership change and the
-/// lease of the lost nodes.
+/// Longest time for which a short fault may interrupt the service, in milliseconds. Covers a
+/// membership change and the lease of the lost nodes.
 const OUTAGE: u64 = 15_000;
 /// [`OUTAGE`] with [`SHORT_HEARTBEAT`], whose lease is 9 s shorter.
 const SHORT_OUTAGE: u64 = 6_000;
@@ -141,7 +141,8 @@ impl Plan {
         plan
     }
 
-    /// Returns the plan of a seed in which some or all of `servers` servers are replaced, node by node.
+    /// Returns the plan of a seed in which some or all of `servers` servers are replaced, node by
+    /// node.
     #[must_use]
     pub fn with_new_servers(seed: u64, servers: usize) -> Self {
         let mut plan = if servers == 1 {
@@ -164,8 +165,8 @@ impl Plan {
         plan
     }
 
-    /// Returns the plan of a seed in which some nodes are lost for good, and then one short fault happens. The others must
-    /// stay quorate.
+    /// Returns the plan of a seed in which some nodes are lost for good, and then one short fault
+    /// happens. The others must stay quorate.
     #[must_use]
     pub fn with_short_fault(seed: u64) -> Self {
         let mut rng = Rng::new(seed.wrapping_mul(0xff51_afd7_ed55_8ccd) ^ 0x1111);

@@ -116,7 +116,8 @@ impl Plan {
         self.keys.push((key, value.to_string()));
     }
 
-    /// Ends the plan at a random time after its first faults. The faults of that moment stay for good.
+    /// Ends the plan at a random time after its first faults. The faults of that moment stay for
+    /// good.
     pub(crate) fn let_faults_last(&mut self, rng: &mut Rng) {
         let end = rng.between(self.faults_end / 3, self.faults_end);
         self.faults.retain(|fault| fault.at < end);

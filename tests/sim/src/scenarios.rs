@@ -1,4 +1,5 @@
-//! Scenarios: steps of administrators and failures that could cause split brain or a loss of quorum.
+//! Scenarios: steps of administrators and failures that could cause split brain or a loss of
+//! quorum.
 
 use crate::plan::{Fault, FaultKind, Plan};
 use libqdevice::base::Algorithm;

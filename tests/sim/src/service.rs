@@ -13,7 +13,8 @@ use crate::world::World;
 use libqdevice::base::{Algorithm, RingId};
 use votequorum::{Conf, Votequorum, ring};
 
-/// Time within which a partition that has got the vote serves, in milliseconds. Longer than a lease.
+/// Time within which a partition that has got the vote serves, in milliseconds. Longer than a
+/// lease.
 const HANDOVER_TIME: u64 = 15_000;
 
 impl World {
@@ -22,7 +23,8 @@ impl World {
         self.nodes.iter().any(Node::is_quorate)
     }
 
-    /// Returns whether the nodes that served last have all stopped, and no other partition could serve even with the vote.
+    /// Returns whether the nodes that served last have all stopped, and no other partition could
+    /// serve even with the vote.
     ///
     /// Another program can then only have had the luck to choose another partition before.
     pub(crate) fn has_lost_winners(&self) -> bool {
@@ -40,7 +42,8 @@ impl World {
                 .any(|members| self.could_serve(members))
     }
 
-    /// Notes that a server has taken the vote from a node, if no node outside its ring can become quorate.
+    /// Notes that a server has taken the vote from a node, if no node outside its ring can become
+    /// quorate.
     pub(crate) fn note_handover(&mut self, node: usize) {
         let own = &self.nodes[node].votequorum;
         let is_apart = |other: &&Node| other.runs() && !own.members().contains(&other.id);
@@ -64,7 +67,8 @@ impl World {
         {
             return;
         }
-        // A single server hears of the loss with the confirmation of its own NACK, unless the loss has another cause.
+        // A single server hears of the loss with the confirmation of its own NACK, unless the loss
+        // has another cause.
         let is_unreported = |other: &&Node| {
             // A ring does not wait for a device that votequorum has given up.
             let is_confirmed = self.plan.all_servers() == 1
@@ -86,7 +90,8 @@ impl World {
     /// Returns whether the algorithm may choose a partition, and the vote would make it quorate.
     pub(crate) fn may_have_vote(&self, members: &[usize]) -> bool {
         let own = &self.nodes[members[0]].votequorum;
-        // With `master_wins`, a partition can be quorate with too few votes. Its nodes say that they have no use for the vote.
+        // With `master_wins`, a partition can be quorate with too few votes. Its nodes say that
+        // they have no use for the vote.
         let has_enough_votes = own.info(own.id()).is_some_and(|info| {
             let of_members: u32 = own
                 .members()
@@ -101,7 +106,8 @@ impl World {
         may_win && has_enough_votes && !self.must_withhold(members) && self.could_serve(members)
     }
 
-    /// Returns whether all nodes can tell their servers that they have no use for the vote. That needs leases on both sides.
+    /// Returns whether all nodes can tell their servers that they have no use for the vote. That
+    /// needs leases on both sides.
     pub(crate) fn reports_useless_votes(&self) -> bool {
         self.plan.c_nodes == 0 && !self.plan.has_c_handover()
     }
@@ -113,7 +119,8 @@ impl World {
         2 * (self.plan.latency.1 + self.plan.distance + RETRANSMISSION + delays.fold(0, u64::max))
     }
 
-    /// Checks [`Rule::UselessHandover`]. A server may give the vote back before it costs the quorum.
+    /// Checks [`Rule::UselessHandover`]. A server may give the vote back before it costs the
+    /// quorum.
     pub(crate) fn check_handover(&mut self) -> Checked {
         let is_due = |(at, _): &mut (u64, _)| self.now > *at + HANDOVER_TIME;
         match self.useless_handover.take_if(is_due) {
@@ -131,7 +138,8 @@ impl World {
 
     /// Checks that the right partition has the vote, long after the last fault.
     ///
-    /// That is only known while every node can reach our servers. [`Rule::BesideC`] judges all other clusters.
+    /// That is only known while every node can reach our servers. [`Rule::BesideC`] judges all
+    /// other clusters.
     pub(crate) fn check_stable(&mut self) -> Checked {
         self.is_unserved |= !self.serves();
         self.is_split |= self.has_split_brain();
@@ -157,7 +165,8 @@ impl World {
         self.limits.insert(limit);
     }
 
-    /// Returns whether a server without dead peer detection still has a connection without a lease that has ended or is silent.
+    /// Returns whether a server without dead peer detection still has a connection without a lease
+    /// that has ended or is silent.
     fn has_undetected_peer(&self) -> bool {
         let without_lease = if self.plan.has_c_handover() {
             &self.nodes[..]
@@ -186,7 +195,8 @@ impl World {
             || self.have_read_different_votes()
             || self.has_unreported_list()
         {
-            // An administrator has not finished a change, so the nodes disagree on which partition deserves the vote.
+            // An administrator has not finished a change, so the nodes disagree on which partition
+            // deserves the vote.
             Some(Limit::DifferentVotes)
         } else if self.plan.c_nodes > 0 && uses_several {
             Some(Limit::CWithOtherArbiter)
@@ -204,8 +214,8 @@ impl World {
         }
     }
 
-    /// Returns whether the nodes have different node lists in cmap. A node that is off counts with its last list, because a
-    /// server cannot tell it from one that is cut off.
+    /// Returns whether the nodes have different node lists in cmap. A node that is off counts with
+    /// its last list, because a server cannot tell it from one that is cut off.
     pub(crate) fn have_read_different_lists(&self) -> bool {
         let installed = self.nodes.iter().filter(|node| node.is_installed);
         let mut lists = installed.map(|node| &node.votequorum.conf().nodes);
@@ -214,7 +224,8 @@ impl World {
             .is_some_and(|first| lists.any(|other| other != first))
     }
 
-    /// Returns whether a partition must not cast the vote, because the absent nodes could be quorate without it.
+    /// Returns whether a partition must not cast the vote, because the absent nodes could be
+    /// quorate without it.
     pub(crate) fn must_withhold(&self, members: &[usize]) -> bool {
         let mut nodes = members.iter().map(|&index| &self.nodes[index]);
         nodes.any(|node| {
@@ -246,10 +257,12 @@ impl World {
             && self.partitions.iter().any(withholds)
             && (self.serves() || self.partitions.iter().all(is_useless) || self.has_withheld_vote())
         {
-            // The server has chosen a partition that must not cast the vote. That costs no service, or the server cannot know it.
+            // The server has chosen a partition that must not cast the vote. That costs no service,
+            // or the server cannot know it.
             return Ok(());
         }
-        // A half that waits for all, or expects too many votes, cannot use the vote. So it does not win a tie.
+        // A half that waits for all, or expects too many votes, cannot use the vote. So it does not
+        // win a tie.
         let mut running = self.nodes.iter().filter(|node| node.runs());
         let has_lost_quorum = |node: &Node| self.plan.wait_for_all && !node.votequorum.is_quorate();
         let has_other_rule = self.plan.keep_active_partition
@@ -302,14 +315,16 @@ impl World {
     }
 }
 
-/// Returns whether the last loss of a node's quorum, by a vote or by a reboot, had occurred at this time.
+/// Returns whether the last loss of a node's quorum, by a vote or by a reboot, had occurred at this
+/// time.
 ///
 /// A NACK may have been under way for long. It was not useless if it was sent before that loss.
 fn had_lost_quorum(node: &Node, at: u64) -> bool {
     node.lost_quorum_at.max(node.started_at) <= at
 }
 
-/// Returns whether the chosen nodes of a file would be quorate without a vote if they started together.
+/// Returns whether the chosen nodes of a file would be quorate without a vote if they started
+/// together.
 pub(crate) fn are_quorate_at_start(conf: &Conf, is_chosen: impl Fn(u32) -> bool) -> bool {
     let file = Conf {
         wait_for_all: None,

@@ -21,7 +21,8 @@ impl Plan {
         let one_server = scaled
             .max(self.sync_timeout + 3 * TIMEOUT)
             .max(self.longest_wait_for_dead_node() + TIMEOUT)
-            // A new ring takes this long, and the server waits as long again for a ring that has fallen silent.
+            // A new ring takes this long, and the server waits as long again for a ring that has
+            // fallen silent.
             + 2 * self.token;
         if self.servers + self.spare_servers == 1 {
             one_server
@@ -30,7 +31,8 @@ impl Plan {
         }
     }
 
-    /// Returns how long a server may need to give up a dead node, and then its vote without a lease, in milliseconds.
+    /// Returns how long a server may need to give up a dead node, and then its vote without a
+    /// lease, in milliseconds.
     fn longest_wait_for_dead_node(&self) -> u64 {
         let detection = if server_settings(self).dpd_enabled {
             self.time_to_detect_dead_node(self.timeout)
@@ -42,7 +44,8 @@ impl Plan {
         detection + u64::from(vote_times::membership(self.heartbeat(self.timeout)).0)
     }
 
-    /// Returns after how many milliseconds of silence a server disconnects a node with this `quorum.device.timeout`.
+    /// Returns after how many milliseconds of silence a server disconnects a node with this
+    /// `quorum.device.timeout`.
     pub(crate) fn time_to_detect_dead_node(&self, timeout: u64) -> u64 {
         let coefficient = server_settings(self).dpd_interval_coefficient;
         coefficient.times(self.heartbeat(timeout))

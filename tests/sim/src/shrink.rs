@@ -6,7 +6,8 @@ use crate::plan::{FaultKind, Plan};
 use crate::world::Outcome;
 
 impl Plan {
-    /// Returns a small plan with the same finding: a broken rule, a difference from the C programs, or else the limits.
+    /// Returns a small plan with the same finding: a broken rule, a difference from the C programs,
+    /// or else the limits.
     ///
     /// Without a finding, the small plan ends with the same quorate nodes.
     #[must_use]
@@ -43,7 +44,8 @@ impl Plan {
     }
 }
 
-/// Removes faults and simplifies settings as long as `holds` accepts the plan. Returns the resulting plan.
+/// Removes faults and simplifies settings as long as `holds` accepts the plan. Returns the
+/// resulting plan.
 fn shrink(plan: &Plan, holds: impl Fn(&Plan) -> bool) -> Plan {
     let mut best = plan.clone();
     loop {

@@ -5,7 +5,8 @@ use crate::node::Node;
 use crate::world::World;
 use libqdevice::base::Algorithm;
 
-/// Reason why the check of the right partition does not run. The comparison with the C programs still does.
+/// Reason why the check of the right partition does not run. The comparison with the C programs
+/// still does.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Skip {
     /// Two partitions serve. A limit has allowed that.

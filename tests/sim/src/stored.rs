@@ -1,4 +1,5 @@
-//! The stored state of the nodes, and what administrators do to it: they set up again, clone, roll back, and let disks fill up.
+//! The stored state of the nodes, and what administrators do to it: they set up again, clone, roll
+//! back, and let disks fill up.
 
 use crate::config::host;
 use crate::device::TIMEOUT;
@@ -13,10 +14,12 @@ use libqdevice::client::{ConfigFault, Corosync, StoredAgreement, VoteFacts};
 pub(crate) const SETTLING_TIME: u64 = 30_000;
 
 impl Plan {
-    /// Returns the plan of a seed in which administrators change lists and stored state, between the usual faults.
+    /// Returns the plan of a seed in which administrators change lists and stored state, between
+    /// the usual faults.
     ///
-    /// Then all nodes are together, and finally they split. In a third of the plans, their lists still differ by then. In
-    /// some others, the C program then replaces ours on some nodes, and perhaps on the server.
+    /// Then all nodes are together, and finally they split. In a third of the plans, their lists
+    /// still differ by then. In some others, the C program then replaces ours on some nodes, and
+    /// perhaps on the server.
     #[must_use]
     pub fn with_stored_state(seed: u64) -> Self {
         let mut plan = Self::of_seed(seed);
@@ -104,7 +107,8 @@ impl World {
         self.schedule_in(delay, event);
     }
 
-    /// Removes the device and sets it up with these servers. Some qdevices are stopped before corosync reloads.
+    /// Removes the device and sets it up with these servers. Some qdevices are stopped before
+    /// corosync reloads.
     pub(crate) fn set_up_again(&mut self, list: &[usize]) {
         for node in 0..self.nodes.len() {
             self.nodes[node].list = list.to_vec();

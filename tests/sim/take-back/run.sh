@@ -1,10 +1,12 @@
 #!/bin/bash
-# run.sh [NAME...]: puts each of these faults back into a copy of the library, and fails unless the checks find it.
+# run.sh [NAME...]: puts each of these faults back into a copy of the library, and fails unless the
+# checks find it.
 #
-# The world with the seed in the patch must break a rule, and be correct without the patch. A failed assertion does
-# not count, because it may have come with the fix. The check of all small corosync.conf files
-# must find a fault whose name begins with "advice", and the model checker one whose name begins with "model" or "agreement".
-# The rule about statements must find one whose name begins with "says".
+# The world with the seed in the patch must break a rule, and be correct without the patch. A failed
+# assertion does not count, because it may have come with the fix. The check of all small
+# corosync.conf files must find a fault whose name begins with "advice", and the model checker one
+# whose name begins with "model" or "agreement". The rule about statements must find one whose name
+# begins with "says".
 # shellcheck disable=SC2317 # The searches are called through a variable.
 set -eu
 unset CDPATH
@@ -39,7 +41,8 @@ search_agreements() {
 
 rm -rf "$work/tree"
 mkdir -p "$work/tree"
-# Files get the present time, because cargo would otherwise keep what it has built from a patched one.
+# Files get the present time, because cargo would otherwise keep what it has built from a patched
+# one.
 git -C "$root" ls-files -z | tar -c -C "$root" --null -T - | tar -x -m -C "$work/tree"
 cd "$work/tree"
 build_sim

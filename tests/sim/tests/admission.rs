@@ -23,7 +23,8 @@ fn expected(node: u32) -> Expected {
     }
 }
 
-/// Node 1, alone in its ring. It has kept the vote of its last connection, and has just sent PREINIT again.
+/// Node 1, alone in its ring. It has kept the vote of its last connection, and has just sent
+/// PREINIT again.
 #[derive(Clone)]
 struct Reconnecting {
     node: Node,
@@ -181,7 +182,8 @@ impl Arbiter {
         self.handle(server::Event::Received { peer, message })
     }
 
-    /// Takes up to three steps: PREINIT, STARTTLS, and a handshake with a certificate for this name.
+    /// Takes up to three steps: PREINIT, STARTTLS, and a handshake with a certificate for this
+    /// name.
     fn connect(&mut self, peer: PeerId, steps: usize, name: Option<&str>) {
         let address = format!("192.0.2.1:{}", peer.0);
         self.handle(server::Event::Accepted { peer, address });

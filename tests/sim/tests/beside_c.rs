@@ -33,7 +33,8 @@ fn assert_shows(plan: &Plan, difference: Difference) {
     assert!((0..20).any(shows), "{difference:?}: {plan}");
 }
 
-/// Checks that node 1 serves in the end, also with those random delays that cost its quorum for a moment.
+/// Checks that node 1 serves in the end, also with those random delays that cost its quorum for a
+/// moment.
 fn assert_quorum_returns(plan: &Plan) {
     let mut losses = 0;
     for number in 0..20 {
@@ -131,7 +132,8 @@ fn short_sync_timeout_ends_too_early() {
     assert_eq!(outcome.end.difference, Some(Difference::ShortSyncTimeout));
 }
 
-/// Node 3 starts before the reload. With the C programs, the next ring and the reload wait until the arbiter is lost.
+/// Node 3 starts before the reload. With the C programs, the next ring and the reload wait until
+/// the arbiter is lost.
 #[test]
 fn earlier_reload_expects_the_lost_vote() {
     let cut = |node| FaultKind::Cut {
@@ -158,7 +160,8 @@ fn earlier_reload_expects_the_lost_vote() {
     assert_shows(&plan, Difference::EarlierReload);
 }
 
-/// Node 3 has rebooted and expects three votes. It joins node 1, which is still quorate only with our programs.
+/// Node 3 has rebooted and expects three votes. It joins node 1, which is still quorate only with
+/// our programs.
 #[test]
 fn rebooted_node_expects_the_kept_vote() {
     let cut = |node| FaultKind::Cut {
@@ -179,7 +182,8 @@ fn rebooted_node_expects_the_kept_vote() {
     assert_shows(&world(FfSplit, 3, &faults), Difference::EarlierReload);
 }
 
-/// Only node 1 lists a third node for a while. Node 2 expects four votes afterwards, and both daemons stop later.
+/// Only node 1 lists a third node for a while. Node 2 expects four votes afterwards, and both
+/// daemons stop later.
 #[test]
 fn poll_at_stop_passes_expected_votes_on() {
     let with_faults = |faults: &[_]| Plan {
@@ -207,7 +211,8 @@ fn poll_at_stop_passes_expected_votes_on() {
     assert_ne!(without_vote.end.difference, Some(Difference::PollAtStop));
 }
 
-/// During a split, only node 1 lists a third node for a while. The arbiter hangs while the rings merge, and no daemon stops.
+/// During a split, only node 1 lists a third node for a while. The arbiter hangs while the rings
+/// merge, and no daemon stops.
 #[test]
 fn end_of_lease_is_no_poll_at_stop() {
     let faults = [
@@ -223,7 +228,8 @@ fn end_of_lease_is_no_poll_at_stop() {
     assert_shows(&plan, Difference::LeaseEnded);
 }
 
-/// The nodes get two arbiters while they are apart. Node 2 has had the vote of only one when its daemon restarts.
+/// The nodes get two arbiters while they are apart. Node 2 has had the vote of only one when its
+/// daemon restarts.
 #[test]
 fn arbiter_is_new_until_first_agreement() {
     let second = |kind| FaultKind::Only(vec![1], Box::new(kind));
@@ -251,8 +257,8 @@ fn arbiter_is_new_until_first_agreement() {
     assert!(all_connected.end.is_served, "{all_connected:?}");
 }
 
-/// Node 1 is off when node 2 gets a new name for the arbiter. They have no agreement if node 1 has run the C program.
-/// [L12 in tests/differences.md]
+/// Node 1 is off when node 2 gets a new name for the arbiter. They have no agreement if node 1 has
+/// run the C program. [L12 in tests/differences.md]
 #[test]
 fn new_name_without_agreement_is_new_arbiter() {
     let rename = FaultKind::List {
@@ -271,7 +277,8 @@ fn new_name_without_agreement_is_new_arbiter() {
     assert_eq!(judge(&with_c_nodes(0), Flaw::None).end.quorate, [2]);
 }
 
-/// The corosync of node 2 refuses polls during the split. Node 1 waits in vain only if that lasts for `sync_timeout`.
+/// The corosync of node 2 refuses polls during the split. Node 1 waits in vain only if that lasts
+/// for `sync_timeout`.
 #[test]
 fn busy_loser_delays_winner() {
     let busy_for = |duration| Plan {
@@ -289,7 +296,8 @@ fn busy_loser_delays_winner() {
     assert_eq!(judge(&busy_for(29_000), Flaw::None).end.quorate, [1]);
 }
 
-/// The daemon of node 1 was dead for longer than its vote. It returns just after the split, or just before it.
+/// The daemon of node 1 was dead for longer than its vote. It returns just after the split, or just
+/// before it.
 #[test]
 fn start_without_token_costs_quorum() {
     let returning_at = |at: u64| Plan {
@@ -308,14 +316,16 @@ fn start_without_token_costs_quorum() {
     assert_eq!(with_token.end.quorate, [1], "{with_token:?}");
 }
 
-/// The arbiter fails just after the split, and returns before the next ring. The lease ends meanwhile, or does not.
+/// The arbiter fails just after the split, and returns before the next ring. The lease ends
+/// meanwhile, or does not.
 #[test]
 fn lease_that_ends_without_token_costs_quorum() {
     let with_outage = |duration| Plan {
         wait_for_all: true,
         token: 11_000,
         settings: "net_adaptive_heartbeat_interval=2000".into(),
-        // corosync does not expect these votes of the device at its start, so no node keeps its vote without a lease.
+        // corosync does not expect these votes of the device at its start, so no node keeps its
+        // vote without a lease.
         votes: Some(Votes {
             nodes: vec![1, 1],
             device: Some(1),
@@ -335,7 +345,8 @@ fn lease_that_ends_without_token_costs_quorum() {
     assert_eq!(within_lease.end.quorate, [1], "{within_lease:?}");
 }
 
-/// Node 1 adds a node while the daemon of node 2 is away, and removes it again after a split. Node 2 may have the longer list.
+/// Node 1 adds a node while the daemon of node 2 is away, and removes it again after a split. Node
+/// 2 may have the longer list.
 #[test]
 fn absent_member_may_have_changed_list() {
     let (node, up, down) = (1, true, true);
@@ -350,7 +361,8 @@ fn absent_member_may_have_changed_list() {
     assert_shows(&world(FfSplit, 2, &faults), Difference::OtherList);
 }
 
-/// Nodes 3 and 4 have 5 of 11 votes, so the others could be quorate without the vote. No partition can use it.
+/// Nodes 3 and 4 have 5 of 11 votes, so the others could be quorate without the vote. No partition
+/// can use it.
 #[test]
 fn only_c_casts_vote_that_nobody_may_use() {
     let (node, up, down) = (0, true, true);
@@ -375,7 +387,8 @@ fn only_c_casts_vote_that_nobody_may_use() {
     assert_eq!(judge(&expecting(Some(12)), Flaw::None).end.difference, None);
 }
 
-/// Node 5 has had a vote of only one arbiter, and returns before the first agreement. The other arbiter then waits for all nodes.
+/// Node 5 has had a vote of only one arbiter, and returns before the first agreement. The other
+/// arbiter then waits for all nodes.
 #[test]
 fn returning_node_names_another_server() {
     let cut = |node, up| FaultKind::Cut {
@@ -414,7 +427,8 @@ fn returning_node_names_another_server() {
     assert!(outcome.end.is_served, "{outcome:?}");
 }
 
-/// Node 2 gets the vote of the third server, which has just lost node 1. Then the second server stops.
+/// Node 2 gets the vote of the third server, which has just lost node 1. Then the second server
+/// stops.
 #[test]
 fn handover_like_c_leaves_vote_with_loser() {
     let only = |server, kind| FaultKind::Only(vec![server], Box::new(kind));

@@ -1,4 +1,5 @@
-//! Checks that each injected bug breaks its rule. Otherwise the invariants would not detect real bugs.
+//! Checks that each injected bug breaks its rule. Otherwise the invariants would not detect real
+//! bugs.
 
 use libqdevice::base::Algorithm;
 use sim::invariants::Rule;

@@ -1,4 +1,5 @@
-//! Nodes get the device with `join`, one after the other. No first vote may come before they count the same arbiters.
+//! Nodes get the device with `join`, one after the other. No first vote may come before they count
+//! the same arbiters.
 
 use libqdevice::base::{Algorithm, SplitMix64};
 use sim::FaultKind::{self, Crash, Join, KillDevice, Partition};

@@ -110,7 +110,8 @@ fn unused_cause_excuses_nothing() {
     assert!(violation.how.starts_with("node 1 "), "{violation}");
 }
 
-/// A plain world has none of the causes, so only corosync's own messages can let two partitions serve in it.
+/// A plain world has none of the causes, so only corosync's own messages can let two partitions
+/// serve in it.
 #[test]
 fn plain_worlds_have_no_cause_of_split_brain() {
     let plans = (0..500).map(Plan::with_administration);
@@ -139,7 +140,8 @@ fn each_difference_has_a_row() {
     }
 }
 
-/// Node 1 restarts with two more arbiters while it has no token. Their votes do not count yet, and do not end its wait.
+/// Node 1 restarts with two more arbiters while it has no token. Their votes do not count yet, and
+/// do not end its wait.
 #[test]
 fn new_arbiters_do_not_end_old_claim() {
     let (node, list) = (0, vec![0, 1, 2]);
@@ -172,7 +174,8 @@ fn new_arbiters_do_not_end_old_claim() {
     assert!(judge(&plan, Flaw::UnbackedVote).violation.is_some());
 }
 
-/// Nodes 1 and 2 lose each other just while they enter their ring. corosync never names it, and refuses their withdrawals.
+/// Nodes 1 and 2 lose each other just while they enter their ring. corosync never names it, and
+/// refuses their withdrawals.
 #[test]
 fn ring_without_token_refuses_withdrawal() {
     let (up, down, duration) = (true, true, u64::MAX);
@@ -203,7 +206,8 @@ fn ring_without_token_refuses_withdrawal() {
     assert_eq!(violation.rule, Rule::FormingClaim, "{violation}");
 }
 
-/// The daemon of node 1 continues after node 2 has got the vote. It cannot hear that the server has closed its connection.
+/// The daemon of node 1 continues after node 2 has got the vote. It cannot hear that the server has
+/// closed its connection.
 #[test]
 fn stopped_c_daemon_casts_its_old_vote() {
     let (node, up, down) = (0, true, true);
@@ -239,7 +243,8 @@ fn world(algorithm: Algorithm, nodes: usize, faults: &[(u64, u64, FaultKind)]) -
     plan
 }
 
-/// votequorum has given up the device of node 1, so that node loses its quorum just after it has reported its ring.
+/// votequorum has given up the device of node 1, so that node loses its quorum just after it has
+/// reported its ring.
 #[test]
 fn ring_without_device_reports_its_loss_late() {
     let faults = [
@@ -257,7 +262,8 @@ fn ring_without_device_reports_its_loss_late() {
     assert_eq!(judge(&plan, Flaw::None).violation, None);
 }
 
-/// The ring of nodes 1 and 2 waits for a stopped daemon, loses the token, and gets it back after `sync_timeout`.
+/// The ring of nodes 1 and 2 waits for a stopped daemon, loses the token, and gets it back after
+/// `sync_timeout`.
 #[test]
 fn returning_token_ends_claim_at_once() {
     let faults = [

@@ -1,6 +1,7 @@
 //! By default, an outage that the C programs ride out does not cost the vote.
 //!
-//! The C server gives up a silent node after 4 to 12 s, depending on the time of its last heartbeat.
+//! The C server gives up a silent node after 4 to 12 s, depending on the time of its last
+//! heartbeat.
 
 use libqdevice::base::Algorithm;
 use sim::FaultKind::{self, Crash, Cut, Partition};
@@ -8,7 +9,8 @@ use sim::{Fault, Flaw, Plan, World};
 
 const START: u64 = 30_000;
 
-/// Returns whether node 1 withdraws its vote after these faults, each with its duration in milliseconds.
+/// Returns whether node 1 withdraws its vote after these faults, each with its duration in
+/// milliseconds.
 fn withdraws(seed: u64, settings: &str, faults: &[(u64, FaultKind)]) -> bool {
     happens("node 1 casts false", 2, seed, settings, faults)
 }
@@ -64,7 +66,8 @@ fn outage_of_9_s_keeps_vote() {
     }
 }
 
-/// Each node is alone for a moment, and the others could be quorate without it. The arbiter returns after the nodes.
+/// Each node is alone for a moment, and the others could be quorate without it. The arbiter returns
+/// after the nodes.
 #[test]
 fn total_outage_keeps_quorum_of_larger_clusters() {
     for nodes in 3..=5 {
@@ -127,7 +130,8 @@ fn healthy_node_wins_against_bouncing_port() {
     }
 }
 
-/// Returns the quorate nodes long after these faults, with `wait_for_all`. Each fault has its start and duration.
+/// Returns the quorate nodes long after these faults, with `wait_for_all`. Each fault has its start
+/// and duration.
 fn quorate_after(algorithm: Algorithm, faults: &[(u64, u64, FaultKind)]) -> Vec<u32> {
     let mut plan = two_nodes(0, algorithm);
     plan.wait_for_all = true;

@@ -34,7 +34,8 @@ fn events(plan: &Plan) -> Vec<String> {
     trace
 }
 
-/// Returns the nodes that are quorate after the split, one after the other. The plan must break no rule.
+/// Returns the nodes that are quorate after the split, one after the other. The plan must break no
+/// rule.
 fn winners(plan: &Plan) -> Vec<usize> {
     let events = events(plan).into_iter();
     let mut winners: Vec<usize> = events
@@ -118,7 +119,8 @@ fn qdevice_of_vote_holder_dies_after_longer_timeout() {
     }
 }
 
-/// The server cannot know about the longer timeout, so it does not wait for a vote that was cast with it.
+/// The server cannot know about the longer timeout, so it does not wait for a vote that was cast
+/// with it.
 #[test]
 fn timeout_grows_while_vote_holder_is_cut_off() {
     for at in (20_100..29_000).step_by(300) {
@@ -164,12 +166,12 @@ fn server_restarts_during_partition() {
     }
 }
 
-/// With `lms` and `wait_for_all`, a quorate partition keeps its vote without a server. The other node still counts as
-/// quorate, because its corosync waits for the killed qdevice.
+/// With `lms` and `wait_for_all`, a quorate partition keeps its vote without a server. The other
+/// node still counts as quorate, because its corosync waits for the killed qdevice.
 #[test]
 fn others_wait_for_vote_kept_without_server() {
-    // Node 2 gets the vote after 21 s. Node 1 may have begun another ring just before, and would be quorate until 52 s.
-    // So node 2 keeps the vote only if its lease outlasts that.
+    // Node 2 gets the vote after 21 s. Node 1 may have begun another ring just before, and would be
+    // quorate until 52 s. So node 2 keeps the vote only if its lease outlasts that.
     for (cut_at, is_kept) in [(25_000, false), (40_000, false), (42_000, true)] {
         for returns in [17_000, 25_000, 30_000] {
             let kill = (9_500, returns, FaultKind::KillDevice(0));
@@ -205,7 +207,8 @@ fn losses(plan: &Plan, flaw: Flaw) -> Vec<String> {
 fn server_restart_costs_no_quorum() {
     for algorithm in [Algorithm::FfSplit, Algorithm::Lms, Algorithm::TwoNodeLms] {
         for kind in [FaultKind::KillServer, FaultKind::RestartServer] {
-            // Each duration has moments of its own, so that together they cover a heartbeat interval.
+            // Each duration has moments of its own, so that together they cover a heartbeat
+            // interval.
             for (first, duration) in [(0, 200), (170, 1_000), (340, 3_000), (510, 5_000)] {
                 for at in (40_000 + first..42_000).step_by(680) {
                     let kind = kind.clone();
@@ -250,7 +253,8 @@ fn server_crashes_and_vote_holder_is_cut_off() {
     });
 }
 
-/// votequorum keeps the vote of the killed qdevice, and the server reads from its state file how long.
+/// votequorum keeps the vote of the killed qdevice, and the server reads from its state file how
+/// long.
 ///
 /// Node 1 is a C node, because only its vote has two different times.
 #[test]
@@ -285,7 +289,8 @@ fn server_restarts_with_too_many_clusters() {
 
 /// The new qdevice on node 1 finds the vote of the killed one, but the server now prefers node 2.
 ///
-/// Even a withdrawal that gets lost does no harm, because the node confirms the NACK only when it has lost its quorum.
+/// Even a withdrawal that gets lost does no harm, because the node confirms the NACK only when it
+/// has lost its quorum.
 #[test]
 fn killed_qdevice_leaves_vote() {
     for at in (36_000..42_000).step_by(200) {
@@ -302,7 +307,8 @@ fn killed_qdevice_leaves_vote() {
     }
 }
 
-/// Node 2 reconnects to the server while the token is lost, so votequorum restores its vote in the new ring.
+/// Node 2 reconnects to the server while the token is lost, so votequorum restores its vote in the
+/// new ring.
 #[test]
 fn server_returns_during_token_loss() {
     let algorithms = [Algorithm::FfSplit, Algorithm::Lms, Algorithm::TwoNodeLms];
@@ -358,7 +364,8 @@ fn whole_cluster_has_votes_soon_after_boot() {
     }
 }
 
-/// Nodes 1 and 2 lose the arbiter and their quorum. Unlike node 3, they do not wait for all nodes afterwards.
+/// Nodes 1 and 2 lose the arbiter and their quorum. Unlike node 3, they do not wait for all nodes
+/// afterwards.
 #[test]
 fn vote_returns_to_partition_that_can_use_it() {
     let mut plan = Plan::quiet(20_915, Algorithm::Lms, 3);

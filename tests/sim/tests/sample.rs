@@ -1,4 +1,5 @@
-//! A few random worlds of each kind, for `cargo xtask test`, which does not optimise. `worlds.rs` runs the seeds below these.
+//! A few random worlds of each kind, for `cargo xtask test`, which does not optimise. `worlds.rs`
+//! runs the seeds below these.
 
 use sim::{Extra, Plan, simulate_all};
 

@@ -3,8 +3,8 @@
 use libqdevice::base::Algorithm;
 use sim::{Fault, FaultKind, Flaw, Plan, World, simulate_all};
 
-/// Returns the log of a cluster with three servers. Its two nodes lose each other after ten seconds. The fault begins 20
-/// seconds later.
+/// Returns the log of a cluster with three servers. Its two nodes lose each other after ten
+/// seconds. The fault begins 20 seconds later.
 fn log(duration: u64, server: usize, kind: FaultKind) -> Vec<String> {
     let mut plan = Plan::with_quiet_servers(1, Algorithm::FfSplit, 2, 3);
     plan.faults_end = 90_000;
@@ -42,7 +42,8 @@ fn node_keeps_quorum_while_one_server_is_lost() {
     }
 }
 
-/// With this timeout, a near server allows a poll for 150 ms after each echo request. The far one replies only after 200 ms.
+/// With this timeout, a near server allows a poll for 150 ms after each echo request. The far one
+/// replies only after 200 ms.
 #[test]
 fn near_and_far_server_keep_the_vote() {
     let mut plan = Plan::with_quiet_servers(1, Algorithm::FfSplit, 2, 3);
@@ -57,8 +58,8 @@ fn near_and_far_server_keep_the_vote() {
     assert_eq!((outcome.violation, outcome.end.quorate), (None, vec![1]));
 }
 
-/// Every permanent pattern of connections between two separated nodes and three servers, whose order does not matter.
-/// Exactly one node must get the vote if a node reaches two servers.
+/// Every permanent pattern of connections between two separated nodes and three servers, whose
+/// order does not matter. Exactly one node must get the vote if a node reaches two servers.
 #[test]
 fn node_that_reaches_two_servers_gets_vote() {
     let mut wrong = Vec::new();
@@ -107,8 +108,8 @@ fn cut(node: usize, servers: &[usize]) -> FaultKind {
     )
 }
 
-/// Splits two nodes after 30 s, while the first of three servers is down. Returns the nodes that lose their quorum from then
-/// on, and when node 2 is first quorate alone.
+/// Splits two nodes after 30 s, while the first of three servers is down. Returns the nodes that
+/// lose their quorum from then on, and when node 2 is first quorate alone.
 fn split_beside_two_servers(
     seed: u64,
     algorithm: Algorithm,

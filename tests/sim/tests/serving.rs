@@ -1,4 +1,5 @@
-//! The half that serves keeps the vote, and the other half gets it only when the first has lost its quorum.
+//! The half that serves keeps the vote, and the other half gets it only when the first has lost its
+//! quorum.
 
 use libqdevice::base::Algorithm::{self, FfSplit, Lms};
 use sim::FaultKind::{

@@ -1,4 +1,5 @@
-//! Every key and setting is either drawn by the random worlds, or listed here with the reason why not.
+//! Every key and setting is either drawn by the random worlds, or listed here with the reason why
+//! not.
 
 use libqdevice::client::QdeviceSettings;
 use libqdevice::server::QnetdSettings;
@@ -28,7 +29,8 @@ const OF_VOTEQUORUM: [&str; 16] = [
     "quorum.wait_for_all",
 ];
 
-/// Keys that no world draws. A name that ends with a dot or an underscore stands for all that begin with it.
+/// Keys that no world draws. A name that ends with a dot or an underscore stands for all that begin
+/// with it.
 const KEYS_NOT_DRAWN: &[(&str, &[&str])] = &[
     (
         "corosync refuses the device with these, as with two_node",

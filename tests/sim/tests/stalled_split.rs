@@ -55,11 +55,12 @@ impl Stall {
     }
 }
 
-/// Each stall is clearly shorter or clearly longer than the lease. In between, the result depends on the time of the last echo,
-/// even with one arbiter.
+/// Each stall is clearly shorter or clearly longer than the lease. In between, the result depends
+/// on the time of the last echo, even with one arbiter.
 const DURATIONS: [u64; 5] = [1_500, 3_000, 4_500, 9_000, 13_500];
 
-/// The new rings begin after 6.6 s. No stall begins in the second after that, when a random delay decides whether a report gets through.
+/// The new rings begin after 6.6 s. No stall begins in the second after that, when a random delay
+/// decides whether a report gets through.
 const DELAYS: [u64; 7] = [0, 1_500, 3_000, 4_500, 6_000, 8_000, 9_000];
 
 fn sweep(algorithm: Algorithm, is_two_way: bool) {

@@ -72,7 +72,8 @@ fn halves_return_votes_after_change_of_arbiters() {
     assert!(!times_of(&outcome, RETURNS_VOTE).is_empty());
 }
 
-/// Each daemon was restarted at another time, so the nodes do not know since when their ring exists.
+/// Each daemon was restarted at another time, so the nodes do not know since when their ring
+/// exists.
 #[test]
 fn nodes_return_votes_together_after_restarts() {
     let mut faults = vec![(30_000, EVER, Partition(vec![0, 0, 1, 1]))];
@@ -139,8 +140,9 @@ fn nodes_of_one_ring_count_the_same_arbiters() {
     assert_eq!(outcome.end.quorate, [1, 4]);
 }
 
-/// Node 1 gets the vote, and loses the arbiter, which crashes. The daemon of node 2 returns before its ring has formed.
-/// It cannot know that the vote of node 1 has ended, and withdraws its own after 5 s.
+/// Node 1 gets the vote, and loses the arbiter, which crashes. The daemon of node 2 returns before
+/// its ring has formed. It cannot know that the vote of node 1 has ended, and withdraws its own
+/// after 5 s.
 #[test]
 fn server_crash_doubles_no_kept_vote() {
     let faults = vec![
@@ -162,7 +164,8 @@ fn server_crash_doubles_no_kept_vote() {
     assert!(outcome.end.quorate.is_empty());
 }
 
-/// The serving half breaks up, and node 1 loses the arbiter. The other half gets the vote when node 2 reports its next ring.
+/// The serving half breaks up, and node 1 loses the arbiter. The other half gets the vote when node
+/// 2 reports its next ring.
 #[test]
 fn only_reported_ring_ends_wait_for_claim() {
     let needs_limit = |is_second_heard: bool| {
@@ -188,7 +191,8 @@ fn only_reported_ring_ends_wait_for_claim() {
     assert!(!needs_limit(false));
 }
 
-/// Node 1 sleeps while node 2 serves. A crashed arbiter gives it the vote again, and later reaches only node 2.
+/// Node 1 sleeps while node 2 serves. A crashed arbiter gives it the vote again, and later reaches
+/// only node 2.
 #[test]
 fn node_that_missed_service_keeps_no_vote() {
     let faults = vec![

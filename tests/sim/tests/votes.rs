@@ -257,8 +257,8 @@ fn splits(nodes: usize) -> Vec<Vec<u8>> {
     splits
 }
 
-/// Returns the partition that gets the vote by the rules in the manual page of corosync-qdevice. The heuristics of node
-/// `failing` fail, those of the others pass.
+/// Returns the partition that gets the vote by the rules in the manual page of corosync-qdevice.
+/// The heuristics of node `failing` fail, those of the others pass.
 fn winners(
     algorithm: Algorithm,
     tie_breaker: TieBreaker,
@@ -340,7 +340,8 @@ fn plan_with(seed: u64, algorithm: Algorithm, nodes: usize, faults: &[Timed]) ->
     }
 }
 
-/// Node 2 is not off, and has the vote until the arbiter dies. No rule allows two quorate partitions here.
+/// Node 2 is not off, and has the vote until the arbiter dies. No rule allows two quorate
+/// partitions here.
 #[test]
 fn forced_vote_waits_for_lease_and_ends_with_ring() {
     let (node, up, down) = (0, true, true);
@@ -365,7 +366,8 @@ fn forced_vote_waits_for_lease_and_ends_with_ring() {
     }
 }
 
-/// Returns a plan in which node 3 is off until 140 s, while the device is set up with a new arbiter and the old one is lost.
+/// Returns a plan in which node 3 is off until 140 s, while the device is set up with a new arbiter
+/// and the old one is lost.
 ///
 /// Only node 3 has stored the old agreement.
 fn set_up_without_third_node(seed: u64, later: &[Timed]) -> Plan {
@@ -389,7 +391,8 @@ fn set_up_without_node_3_of(nodes: usize, seed: u64, later: &[Timed]) -> Plan {
     }
 }
 
-/// Returns the nodes that cast the vote at 130 s, before node 3 returns, and never withdraw it afterwards.
+/// Returns the nodes that cast the vote at 130 s, before node 3 returns, and never withdraw it
+/// afterwards.
 fn lasting_voters(log: &[String]) -> BTreeSet<usize> {
     let mut voters = voters_at(log, 130_000);
     for line in log {
@@ -440,7 +443,8 @@ fn returning_node_keeps_arbiter_of_majority() {
     }
 }
 
-/// Node 1 cannot tell whose corosync.conf is outdated, so it follows the agreement. A C node ignores the other node.
+/// Node 1 cannot tell whose corosync.conf is outdated, so it follows the agreement. A C node
+/// ignores the other node.
 #[test]
 fn old_file_stops_last_node_until_take_over() {
     let (node, list) = (2, vec![0]);

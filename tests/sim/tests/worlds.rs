@@ -1,4 +1,5 @@
-//! Runs simulations with random faults. `cargo run --profile campaign -p sim -- --worlds 100000` runs more.
+//! Runs simulations with random faults. `cargo run --profile campaign -p sim -- --worlds 100000`
+//! runs more.
 
 use sim::{Budgets, Extra, Plan, simulate_all};
 

@@ -40,7 +40,8 @@ impl Bus {
         Self::start(Command::new("dbus-daemon"), file)
     }
 
-    /// Starts a bus, and waits until it accepts connections. `command` runs `dbus-daemon`, and gets its options from here.
+    /// Starts a bus, and waits until it accepts connections. `command` runs `dbus-daemon`, and gets
+    /// its options from here.
     ///
     /// # Errors
     ///
@@ -190,8 +191,8 @@ pub fn monitor(mut command: Command, name: &str) -> io::Result<Monitor> {
     Ok(monitor)
 }
 
-/// Returns the words in the first column of a table in docs/reference/dbus.md. `heading` is the start of the
-/// heading above the table.
+/// Returns the words in the first column of a table in docs/reference/dbus.md. `heading` is the
+/// start of the heading above the table.
 #[must_use]
 pub fn documented(heading: &str) -> BTreeSet<&'static str> {
     let text = include_str!("../../../docs/reference/dbus.md");

@@ -17,7 +17,8 @@ pub struct Daemon {
     /// The process.
     pub child: Process,
     log: PathBuf,
-    /// Socket of the service manager. Open until the end, because the daemon also reports its shutdown.
+    /// Socket of the service manager. Open until the end, because the daemon also reports its
+    /// shutdown.
     manager: UnixDatagram,
 }
 
@@ -26,7 +27,8 @@ const STEPS: u32 = 300;
 const STEP: Duration = Duration::from_millis(100);
 
 impl Daemon {
-    /// Starts a daemon with the option `-f`, and waits until it is ready. Its log is the file `log` in `folder`.
+    /// Starts a daemon with the option `-f`, and waits until it is ready. Its log is the file `log`
+    /// in `folder`.
     ///
     /// # Errors
     ///

@@ -138,7 +138,8 @@ fn with_number_masked(version: &str) -> String {
 /// Type of the value of a `-S` setting.
 #[derive(Debug, Clone, Copy)]
 pub enum Takes {
-    /// Integer. The fields are the minimum minus 1, the minimum, the maximum, and the maximum plus 1.
+    /// Integer. The fields are the minimum minus 1, the minimum, the maximum, and the maximum
+    /// plus 1.
     Number(&'static str, &'static str, &'static str, &'static str),
     /// Number from 1 to 1000 with decimals.
     Factor,

@@ -16,7 +16,8 @@ pub struct Follower<T> {
 }
 
 impl<T: Send + 'static> Follower<T> {
-    /// Starts a program and passes each line of its output to `read`. Keeps the values that `read` returns.
+    /// Starts a program and passes each line of its output to `read`. Keeps the values that `read`
+    /// returns.
     ///
     /// # Errors
     ///

@@ -4,7 +4,8 @@ use crate::{bus, namespaces};
 use std::path::Path;
 use std::process::Command;
 
-/// Directories outside `/etc/corosync` and `/run` from which our programs would learn about the machine's own cluster.
+/// Directories outside `/etc/corosync` and `/run` from which our programs would learn about the
+/// machine's own cluster.
 ///
 /// A simulated host mounts an empty directory over each one that exists.
 pub const HIDDEN: [&str; 5] = [
@@ -15,14 +16,16 @@ pub const HIDDEN: [&str; 5] = [
     "/var/lib/corosync-qnetd",
 ];
 
-/// Returns whether a daemon is ours. The installed one may be, and only the C version rejects `--help`.
+/// Returns whether a daemon is ours. The installed one may be, and only the C version rejects
+/// `--help`.
 #[must_use]
 pub fn is_ours(daemon: &Path) -> bool {
     let help = Command::new(daemon).arg("--help").output();
     help.is_ok_and(|output| output.status.success())
 }
 
-/// Returns the value of `-S` with which a server, ours or C's, keeps its files and hooks in `dir` and stays off the bus.
+/// Returns the value of `-S` with which a server, ours or C's, keeps its files and hooks in `dir`
+/// and stays off the bus.
 #[must_use]
 pub fn private_settings(server: &Path, dir: &Path) -> String {
     let dir = dir.display();
@@ -34,7 +37,8 @@ pub fn private_settings(server: &Path, dir: &Path) -> String {
     }
 }
 
-/// Keeps a program off the machine's system bus. A test that has its own `/run` can still offer a bus there.
+/// Keeps a program off the machine's system bus. A test that has its own `/run` can still offer a
+/// bus there.
 pub fn hide_bus(command: &mut Command) {
     const ADDRESS: &str = "DBUS_SYSTEM_BUS_ADDRESS";
     if !namespaces::has_own_run() && Path::new(bus::SOCKET).exists() {

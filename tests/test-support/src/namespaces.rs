@@ -20,8 +20,8 @@ impl IsolatedTest<'_> {
     /// Returns whether this process runs in the test's own namespaces. If not, runs the test `name`
     /// in them.
     ///
-    /// A test must return at once if the result is false. Without namespaces or a required program, the
-    /// test is skipped.
+    /// A test must return at once if the result is false. Without namespaces or a required program,
+    /// the test is skipped.
     ///
     /// # Panics
     ///
@@ -44,13 +44,15 @@ impl IsolatedTest<'_> {
             .arg(std::env::current_exe().unwrap())
             .args(["--exact", name, "--nocapture"])
             .env(INSIDE, name)
-            // Process ids start at 1 inside, so names made from them would collide in the shared directory.
+            // Process ids start at 1 inside, so names made from them would collide in the shared
+            // directory.
             .env("TMPDIR", "/run")
             .env_remove("DBUS_SYSTEM_BUS_ADDRESS")
             .env_remove(skip::LOG)
             .output()
             .unwrap();
-        // `print!` is captured: the output appears only if the test fails, and not as the result of another test.
+        // `print!` is captured: the output appears only if the test fails, and not as the result of
+        // another test.
         let [out, err] = [&output.stdout, &output.stderr].map(|text| String::from_utf8_lossy(text));
         print!("{out}");
         eprint!("{err}");

@@ -51,7 +51,8 @@ fn check(text: &str) -> Result<(), String> {
 
 /// Returns the problem that the parser finds in a page.
 ///
-/// Python starts slowly, so all pages share one process. It ends with its input, when this program ends.
+/// Python starts slowly, so all pages share one process. It ends with its input, when this program
+/// ends.
 fn ask_parser(text: &str) -> io::Result<Option<String>> {
     static PYTHON: Mutex<Option<Process>> = Mutex::new(None);
     let mut kept = PYTHON.lock().unwrap_or_else(PoisonError::into_inner);
@@ -77,7 +78,8 @@ fn start_parser() -> io::Result<Process> {
     )
 }
 
-/// Python script that replies to each page with its problem or `null`. Pages and replies are lines of JSON.
+/// Python script that replies to each page with its problem or `null`. Pages and replies are lines
+/// of JSON.
 ///
 /// Unlike the parser, it rejects samples without a `TYPE` line.
 const PARSER: &str = "

@@ -9,13 +9,15 @@ pub struct Schema {
 }
 
 impl Schema {
-    /// Returns the schema in docs/, as readers of the reports use it. It allows fields and words of later releases.
+    /// Returns the schema in docs/, as readers of the reports use it. It allows fields and words of
+    /// later releases.
     #[must_use]
     pub fn published() -> Self {
         Self { is_strict: false }
     }
 
-    /// Returns the same schema for reports of today's programs: it must name all their fields and words.
+    /// Returns the same schema for reports of today's programs: it must name all their fields and
+    /// words.
     #[must_use]
     pub fn strict() -> Self {
         Self { is_strict: true }
@@ -80,7 +82,8 @@ fn validate(_: Schema, _: &str, _: &Value) -> Result<(), String> {
     Err("test-support is built without its feature validator".to_owned())
 }
 
-/// Makes a rule and all below it reject what they do not name, and require what today's programs write.
+/// Makes a rule and all below it reject what they do not name, and require what today's programs
+/// write.
 fn tighten(rule: &mut Value) {
     if let Some(fields) = rule["properties"].as_object() {
         let written = fields.keys().filter(|name| is_written(rule, name));
@@ -121,7 +124,8 @@ fn is_required(rule: &Value, name: &str) -> bool {
 
 /// Returns whether reports of today's programs always have this field.
 ///
-/// The schema does not require fields that older daemons do not send. It has a comment there instead.
+/// The schema does not require fields that older daemons do not send. It has a comment there
+/// instead.
 #[must_use]
 pub fn is_written(rule: &Value, name: &str) -> bool {
     is_required(rule, name) || rule["properties"][name].get("$comment").is_some()

@@ -27,7 +27,8 @@ pub fn install(path: &Path, mode: u32, text: &str) {
     assert!(install.wait().unwrap().success(), "{}", path.display());
 }
 
-/// Runs the command that a finding of a doctor proposes: `run COMMAND, and ...`. Returns its output.
+/// Runs the command that a finding of a doctor proposes: `run COMMAND, and ...`. Returns its
+/// output.
 ///
 /// # Panics
 /// If the remedy has no command, or the command fails.

@@ -65,7 +65,8 @@ impl CServer {
 
     /// Fails if there are differences from the expected behaviour.
     ///
-    /// Skips the test instead if the version of the C server is unknown: the differences may be its own.
+    /// Skips the test instead if the version of the C server is unknown: the differences may be its
+    /// own.
     ///
     /// # Panics
     ///
@@ -127,8 +128,8 @@ pub fn free_address() -> io::Result<SocketAddr> {
     let [high, middle, low, ..] = random;
     // All of 127/8 is loopback. The machine may use 127.0.
     let address = [127, high.clamp(1, 254), middle, low];
-    // A child that another thread is starting keeps the probe open for a moment. So the probe uses the next address, where
-    // the same listeners on all addresses are in its way.
+    // A child that another thread is starting keeps the probe open for a moment. So the probe uses
+    // the next address, where the same listeners on all addresses are in its way.
     let probe = [127, address[1], middle, low ^ 1];
     let mut ports = 10_000..32_768;
     let port = ports.find(|port| TcpListener::bind(SocketAddr::from((probe, *port))).is_ok());
@@ -167,9 +168,11 @@ pub fn ours(name: &str) -> PathBuf {
     build_directory().join(name)
 }
 
-/// Builds the programs that do not exist yet, because `cargo test -p PACKAGE` builds only those of that package.
+/// Builds the programs that do not exist yet, because `cargo test -p PACKAGE` builds only those of
+/// that package.
 ///
-/// An existing program is left alone even if it is outdated, since other tests may be about to start it.
+/// An existing program is left alone even if it is outdated, since other tests may be about to
+/// start it.
 ///
 /// # Panics
 ///

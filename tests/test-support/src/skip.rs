@@ -67,7 +67,8 @@ pub fn reasons_in(output: &str) -> impl Iterator<Item = &str> {
         .filter_map(|line| Some(line.split_once(MARK)?.1.split_once(": ")?.1))
 }
 
-/// Skips the test if one of these programs or absolute paths is missing. Returns whether it is skipped.
+/// Skips the test if one of these programs or absolute paths is missing. Returns whether it is
+/// skipped.
 ///
 /// Add the package to `xtask/src/setup.rs`, so that CI has it.
 #[must_use]
@@ -80,7 +81,8 @@ pub fn without(files: &[&str]) -> bool {
 
 /// Returns the `PATH` in which [`without`] looks for programs.
 ///
-/// It includes the `sbin` directories, which Debian leaves out for an ordinary user, so a test needs it to start a program from there.
+/// It includes the `sbin` directories, which Debian leaves out for an ordinary user, so a test
+/// needs it to start a program from there.
 #[must_use]
 pub fn search_path() -> OsString {
     let mut path = env::var_os("PATH").unwrap_or_default();

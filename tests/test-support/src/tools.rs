@@ -49,8 +49,8 @@ fn result(output: &Output) -> (String, String, Option<i32>) {
     )
 }
 
-/// Returns the exit code of `tool` if the daemon closes the connection without a reply, as it does when it has too
-/// many local clients.
+/// Returns the exit code of `tool` if the daemon closes the connection without a reply, as it does
+/// when it has too many local clients.
 ///
 /// # Panics
 /// Unless the tool prints one line to stderr and nothing to stdout.

@@ -20,7 +20,8 @@ pub(crate) struct Cluster {
 type Choose<'a> = &'a mut dyn FnMut(usize) -> usize;
 
 impl Cluster {
-    /// Returns every state that a step at the time `now` can lead to, with what the nodes then show.
+    /// Returns every state that a step at the time `now` can lead to, with what the nodes then
+    /// show.
     pub(crate) fn outcomes(&self, step: &Step, now: u64) -> Vec<(Self, Observation)> {
         let mut outcomes = Vec::new();
         let mut untried = vec![Vec::new()];

@@ -1,4 +1,5 @@
-//! The keys of corosync.conf that votequorum reads, and what it makes of them. [C: `votequorum_readconfig`]
+//! The keys of corosync.conf that votequorum reads, and what it makes of them. [C:
+//! `votequorum_readconfig`]
 
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -57,14 +58,16 @@ pub enum TieBreaker {
     Highest,
 }
 
-/// Keys that contradict the device. corosync does not start with them; after a reload it refuses the device.
+/// Keys that contradict the device. corosync does not start with them; after a reload it refuses
+/// the device.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Conflict {
     /// `two_node` is on.
     TwoNode,
     /// `auto_tie_breaker` is on.
     AutoTieBreaker,
-    /// The device needs `votes`, because the file has `expected_votes` or nodes with other votes than one.
+    /// The device needs `votes`, because the file has `expected_votes` or nodes with other votes
+    /// than one.
     MissingVotes,
     /// `expected_votes` leaves less than two votes for the nodes.
     TooManyVotes,
@@ -86,7 +89,8 @@ pub(crate) struct Options {
 }
 
 impl Conf {
-    /// Returns the file of the nodes 1 to `count`, with one vote each, and a device with default times.
+    /// Returns the file of the nodes 1 to `count`, with one vote each, and a device with default
+    /// times.
     #[must_use]
     pub fn of_nodes(count: u32, device_votes: Option<u32>) -> Self {
         Self {
@@ -120,7 +124,8 @@ impl Conf {
         (is_even && self.expected_votes.is_none()).then(|| votes.saturating_sub(1))
     }
 
-    /// Returns the expected votes right after the file was read. They include the device only if it has its default votes.
+    /// Returns the expected votes right after the file was read. They include the device only if it
+    /// has its default votes.
     pub(crate) fn initial_expected_votes(&self) -> u32 {
         let device = match self.device {
             Some(Device { votes: None, .. }) => self.default_device_votes().unwrap_or(0),
@@ -136,7 +141,8 @@ impl Conf {
         }
     }
 
-    /// Returns the options that result from this file, and the reason to refuse the device, if there is one.
+    /// Returns the options that result from this file, and the reason to refuse the device, if
+    /// there is one.
     pub(crate) fn options(
         &self,
         start: StartKeys,

@@ -1,6 +1,7 @@
 //! Model of votequorum in corosync 3.1.7, for the simulator and the model checker.
 //!
-//! `real-cluster votequorum` runs random steps on real corosync and compares each result with this model.
+//! `real-cluster votequorum` runs random steps on real corosync and compares each result with this
+//! model.
 //!
 //! ```text
 //! draw     chooses random steps
@@ -12,8 +13,9 @@
 //! conf     the keys of corosync.conf, and what votequorum makes of them
 //! ```
 //!
-//! The model leaves out `last_man_standing`, `allow_downscale`, `expected_votes_tracking`, a list of nodes in
-//! `auto_tie_breaker_node`, files without a node list, and devices with different names.
+//! The model leaves out `last_man_standing`, `allow_downscale`, `expected_votes_tracking`, a list
+//! of nodes in `auto_tie_breaker_node`, files without a node list, and devices with different
+//! names.
 
 mod cluster;
 mod conf;

@@ -1,11 +1,13 @@
 //! Delivers the messages of votequorum between the nodes of one ring, as totem does.
 //!
-//! Each function takes all members of a ring that has its token, ordered by id. The result can depend on the place of
-//! the token. `choose` decides that: it gets the number of possibilities, and returns a smaller number.
+//! Each function takes all members of a ring that has its token, ordered by id. The result can
+//! depend on the place of the token. `choose` decides that: it gets the number of possibilities,
+//! and returns a smaller number.
 
 use crate::node::Votequorum;
 
-/// Passes the token round until no node has a message. Every node receives all messages in the same order.
+/// Passes the token round until no node has a message. Every node receives all messages in the same
+/// order.
 pub fn deliver(nodes: &mut [&mut Votequorum], choose: &mut dyn FnMut(usize) -> usize) {
     let senders: Vec<usize> = (0..nodes.len())
         .filter(|&index| nodes[index].has_messages())

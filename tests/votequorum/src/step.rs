@@ -16,7 +16,8 @@ pub enum Step {
     Start(u32),
     /// corosync is killed.
     Stop(u32),
-    /// These nodes of one ring lose the others. A device may call votequorum while the token is lost.
+    /// These nodes of one ring lose the others. A device may call votequorum while the token is
+    /// lost.
     Split(Vec<u32>, Option<(u32, Call)>),
     /// The rings of two nodes become one.
     Merge(u32, u32),
@@ -58,7 +59,8 @@ pub struct Shown {
     pub own: Info,
     /// `votequorum_getinfo` for each other member.
     pub peers: BTreeMap<u32, Info>,
-    /// The cmap key `runtime.votequorum.wait_for_all_status`. False during a membership change, which blocks cmap.
+    /// The cmap key `runtime.votequorum.wait_for_all_status`. False during a membership change,
+    /// which blocks cmap.
     pub waits_for_all: bool,
     /// Error of the call in this step.
     pub refusal: Option<&'static str>,

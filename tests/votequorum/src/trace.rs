@@ -1,7 +1,8 @@
 //! Compares the model with what real nodes have shown, and keeps that as a trace.
 //!
-//! A trace has one line for each step: its time in milliseconds, and the step. Indented lines follow, with the id of a
-//! node and what it shows. A node has no line if it shows the same as before, and the word `down` if it has stopped.
+//! A trace has one line for each step: its time in milliseconds, and the step. Indented lines
+//! follow, with the id of a node and what it shows. A node has no line if it shows the same as
+//! before, and the word `down` if it has stopped.
 
 use crate::cluster::Cluster;
 use crate::step::{Observation, Step};
@@ -20,7 +21,8 @@ pub struct Comparison {
     trace: String,
     /// Number of steps that agreed.
     pub steps: usize,
-    /// Number of steps after which the model allowed several observations, depending on the place of the token.
+    /// Number of steps after which the model allowed several observations, depending on the place
+    /// of the token.
     pub open_steps: usize,
 }
 

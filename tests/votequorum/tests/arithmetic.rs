@@ -1,4 +1,5 @@
-//! Checks the arithmetic by which a node refuses its vote against the model of votequorum, for every small corosync.conf.
+//! Checks the arithmetic by which a node refuses its vote against the model of votequorum, for
+//! every small corosync.conf.
 
 #![expect(clippy::unwrap_used, reason = "a failed helper fails its test")]
 
@@ -18,7 +19,8 @@ enum Past {
 
 const PASTS: [Past; 3] = [Past::Apart, Past::Together, Past::Reloaded];
 
-/// Returns every file with which corosync starts: up to three nodes with 0 to 3 votes, and up to five with 0 to 2.
+/// Returns every file with which corosync starts: up to three nodes with 0 to 3 votes, and up to
+/// five with 0 to 2.
 fn files() -> Vec<Conf> {
     let mut files = Vec::new();
     for (count, most) in [(2, 3), (3, 3), (4, 2), (5, 2)] {
@@ -59,7 +61,8 @@ fn options(most: u32) -> impl Iterator<Item = Option<u32>> {
     std::iter::once(None).chain((1..=most).map(Some))
 }
 
-/// Returns each way to divide the nodes into two parts. A smaller second part is never quorate more easily.
+/// Returns each way to divide the nodes into two parts. A smaller second part is never quorate more
+/// easily.
 fn splits(file: &Conf) -> impl Iterator<Item = (Vec<u32>, Vec<u32>)> {
     let masks = 1..(1_u32 << file.nodes.len()) - 1;
     masks.map(|mask| {
@@ -119,7 +122,8 @@ fn can_be_quorate(file: &Conf, members: &[u32], cast: bool) -> bool {
         .any(|past| is_quorate(file, members, past, cast))
 }
 
-/// The node refuses no vote without need, and the doctor reports exactly the files in which a refusal matters.
+/// The node refuses no vote without need, and the doctor reports exactly the files in which a
+/// refusal matters.
 #[test]
 fn refuses_exactly_if_others_can_be_quorate() {
     let (mut safe, mut unsafe_files) = (0, 0);

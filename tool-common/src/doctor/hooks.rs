@@ -16,7 +16,8 @@ use libqdevice::report::{Code, HookReport, HookRun, HooksReport};
 use std::io::ErrorKind;
 use std::path::Path;
 
-/// Lists the hooks in a directory that run, and those that do not. `tool` is the name of the daemon's tool.
+/// Lists the hooks in a directory that run, and those that do not. `tool` is the name of the
+/// daemon's tool.
 pub fn check_hooks(directory: &Path, tool: &str, socket: &Path) -> Vec<Finding> {
     // Both daemons take the same request. A stopped or older one says nothing about its hooks.
     let ask = || Source::at(socket).read(&QdeviceJson::Hooks.line()).ok();

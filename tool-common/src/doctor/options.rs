@@ -26,7 +26,8 @@ pub fn qdevice_socket(given: &Path) -> PathBuf {
     socket(given, "corosync-qdevice", of)
 }
 
-/// Returns `given`, unless it is the usual socket, does not exist, and the daemon is configured to use another one.
+/// Returns `given`, unless it is the usual socket, does not exist, and the daemon is configured to
+/// use another one.
 fn socket<S: Settings + Default>(given: &Path, name: &'static str, of: fn(S) -> String) -> PathBuf {
     if given == Path::new(&of(S::default())) && !given.exists() {
         of(DaemonOptions::in_files(name).settings()).into()
@@ -40,9 +41,11 @@ fn socket<S: Settings + Default>(given: &Path, name: &'static str, of: fn(S) -> 
 pub struct DaemonOptions(Vec<Given>);
 
 impl DaemonOptions {
-    /// Returns the options of the running daemon. If it does not run, returns those with which its unit starts it.
+    /// Returns the options of the running daemon. If it does not run, returns those with which its
+    /// unit starts it.
     ///
-    /// Reads the command line of the process, so it also works with older daemons and the C programs.
+    /// Reads the command line of the process, so it also works with older daemons and the C
+    /// programs.
     pub fn of(daemon: Source<'_>, name: &'static str) -> Self {
         match daemon.process().and_then(|id| command_line(id, name)) {
             Some(words) => Self::parse(words),
@@ -50,7 +53,8 @@ impl DaemonOptions {
         }
     }
 
-    /// Lists the options in the files of the unit that the running daemon does not have. `None` if there are none.
+    /// Lists the options in the files of the unit that the running daemon does not have. `None` if
+    /// there are none.
     pub fn pending(daemon: Source<'_>, name: &'static str) -> Option<String> {
         Self::in_files(name).missing_in(&Self::of(daemon, name))
     }
@@ -129,7 +133,8 @@ pub fn options_file(name: &str) -> String {
     }
 }
 
-/// Finds options in the files of the unit with which the daemon does not start. `parse` is the parser of that daemon.
+/// Finds options in the files of the unit with which the daemon does not start. `parse` is the
+/// parser of that daemon.
 pub fn check_options(
     name: &'static str,
     parse: fn(Vec<OsString>) -> Result<(), String>,

@@ -51,7 +51,8 @@ pub struct Report {
 }
 
 impl Report {
-    /// Sorts the findings by severity. Within one severity, they keep the order of the checks: causes before effects.
+    /// Sorts the findings by severity. Within one severity, they keep the order of the checks:
+    /// causes before effects.
     pub fn new(heading: Heading, mut findings: Vec<Finding>) -> Self {
         findings.sort_by_key(|finding| Reverse(finding.severity));
         Self {

@@ -10,7 +10,8 @@ use libqdevice::report::fix::by_hand;
 use std::fmt::Display;
 use std::io;
 
-/// Returns the finding for something that this user may not examine. `what` continues "Cannot check".
+/// Returns the finding for something that this user may not examine. `what` continues "Cannot
+/// check".
 pub fn no_permission(what: impl Display) -> Finding {
     Finding::warning(
         Code::NoPermission,

@@ -16,7 +16,8 @@ use std::fs;
 
 /// Checks the rules of `nft` and `iptables`, which firewalld and ufw use, too.
 ///
-/// `has_nodes` says whether nodes of other hosts are connected, and none is missing. Returns `None` if the rules cannot be read.
+/// `has_nodes` says whether nodes of other hosts are connected, and none is missing. Returns `None`
+/// if the rules cannot be read.
 pub fn check(family: Family, port: u16, has_nodes: impl FnOnce() -> bool) -> Option<Finding> {
     if !rustix::process::geteuid().is_root() {
         return Some(no_permission("the firewall"));
@@ -24,7 +25,8 @@ pub fn check(family: Family, port: u16, has_nodes: impl FnOnce() -> bool) -> Opt
     Firewall::read(family, port)?.judge(port, has_nodes)
 }
 
-/// Returns the problem if no other host can connect to the port, or if the rules do not show whether the nodes can.
+/// Returns the problem if no other host can connect to the port, or if the rules do not show
+/// whether the nodes can.
 pub fn blocks(family: Family, port: u16) -> Option<Problem> {
     if !rustix::process::geteuid().is_root() {
         return None;

@@ -93,7 +93,8 @@ impl Reader<'_> {
                             action,
                         }));
                     }
-                    // Only packets without an entry reach the next statement. There is none in practice.
+                    // Only packets without an entry reach the next statement. There is none in
+                    // practice.
                     Scope::Unknown
                 }
                 _ => Scope::Unknown,
@@ -115,7 +116,8 @@ impl Reader<'_> {
         }
     }
 
-    /// Returns the alternatives of a value: the elements of a set, of a list of flags, or the value itself.
+    /// Returns the alternatives of a value: the elements of a set, of a list of flags, or the value
+    /// itself.
     fn elements(&self, value: &Value) -> Vec<Value> {
         let named = value.as_str().and_then(|name| name.strip_prefix('@'));
         let list = if let Some(name) = named {

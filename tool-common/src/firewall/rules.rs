@@ -6,8 +6,8 @@ pub(super) struct Chain {
     /// Family and name of the table.
     pub(super) table: String,
     pub(super) name: String,
-    /// Decision for packets on which no rule decides. `None` if the kernel does not call this chain for incoming
-    /// packets.
+    /// Decision for packets on which no rule decides. `None` if the kernel does not call this chain
+    /// for incoming packets.
     pub(super) policy: Option<Decision>,
     pub(super) rules: Vec<Rule>,
     /// Whether a rule has parts that only `iptables-save` shows.
@@ -34,11 +34,13 @@ pub(super) enum Action {
     Goto(String),
 }
 
-/// Connections to the port to which a condition applies. Of two conditions, the smaller one limits a rule.
+/// Connections to the port to which a condition applies. Of two conditions, the smaller one limits
+/// a rule.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Scope {
     Never,
-    /// The condition is not understood, or selects sources, interfaces or a rate. The nodes may or may not meet it.
+    /// The condition is not understood, or selects sources, interfaces or a rate. The nodes may or
+    /// may not meet it.
     Unknown,
     Always,
 }
@@ -83,7 +85,8 @@ impl Doubts {
     }
 }
 
-/// Returns what a chain does with connections to the port. `None` if the kernel does not call it for incoming packets.
+/// Returns what a chain does with connections to the port. `None` if the kernel does not call it
+/// for incoming packets.
 pub(super) fn outcome(chains: &[Chain], chain: &Chain) -> Option<Outcome> {
     let policy = chain.policy?;
     let mut doubts = Doubts::default();

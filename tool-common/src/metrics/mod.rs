@@ -78,7 +78,8 @@ impl<R: Fn(Source<'_>) -> Result<String, Failed>> Metrics<'_, R> {
         }
     }
 
-    /// Returns metrics even if the daemon is down, so that the textfile collector always has a file.
+    /// Returns metrics even if the daemon is down, so that the textfile collector always has a
+    /// file.
     fn page(&self, timeout: TimeoutOption) -> String {
         let page = deadline::within(timeout.limit(), || (self.read)(self.context.daemon()));
         page.unwrap_or_else(|fault| {

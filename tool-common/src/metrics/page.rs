@@ -58,7 +58,8 @@ impl Family<'_> {
         self.add_named(&cluster.name, cluster.name_hex.as_deref(), labels, value);
     }
 
-    /// Adds a sample of the cluster with this name. Names that are not UTF-8 can have the same text, so they get a second label.
+    /// Adds a sample of the cluster with this name. Names that are not UTF-8 can have the same
+    /// text, so they get a second label.
     pub fn add_named(
         &mut self,
         name: &str,
@@ -130,7 +131,8 @@ impl Display for Seconds {
     }
 }
 
-/// Converts a page to the text format of Prometheus, in which the family of a counter has the suffix `_total`, too.
+/// Converts a page to the text format of Prometheus, in which the family of a counter has the
+/// suffix `_total`, too.
 ///
 /// No text fits both formats. The samples are the same.
 pub(super) fn as_prometheus(page: &str) -> String {

@@ -10,7 +10,8 @@ pub struct Frame<'a> {
 }
 
 impl Frame<'_> {
-    /// Returns the text of the frame, with escape sequences that make it overwrite the previous frame.
+    /// Returns the text of the frame, with escape sequences that make it overwrite the previous
+    /// frame.
     pub fn drawn(self) -> String {
         let lines: String = self
             .lines()

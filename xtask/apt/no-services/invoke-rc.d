@@ -1,3 +1,4 @@
 #!/bin/sh
-# The packages that "cargo xtask" installs call this instead of Debian's program, so their services do not start.
+# The packages that "cargo xtask" installs call this instead of Debian's program, so their services
+# do not start.
 exit 0

@@ -1,4 +1,5 @@
-//! Plants a fault for each gate that is our own code. The gate must pass without the fault, and name it afterwards.
+//! Plants a fault for each gate that is our own code. The gate must pass without the fault, and
+//! name it afterwards.
 
 use super::{OF_BUILDS, OF_SOURCES};
 use crate::run::Outcome;

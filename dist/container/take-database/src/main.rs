@@ -1,6 +1,8 @@
-//! Makes the user of the image the owner of a certificate database that another image has left in a volume.
+//! Makes the user of the image the owner of a certificate database that another image has left in a
+//! volume.
 //!
-//! This program is setuid root, so its caller can choose nothing: the paths and the user are fixed, and it follows no links.
+//! This program is setuid root, so its caller can choose nothing: the paths and the user are fixed,
+//! and it follows no links.
 
 use std::fs::{self, File};
 use std::io::{self, ErrorKind};
@@ -11,7 +13,8 @@ use std::process::ExitCode;
 
 const USER: u32 = 5403;
 
-/// The directories that can contain `nssdb`. The first is a link to the second, unless a volume is mounted on `/etc/corosync`.
+/// The directories that can contain `nssdb`. The first is a link to the second, unless a volume is
+/// mounted on `/etc/corosync`.
 const HOMES: [&str; 2] = ["etc/corosync/qnetd", "data/qnetd"];
 
 fn main() -> ExitCode {
@@ -67,7 +70,8 @@ fn open_from_root(path: &str) -> io::Result<Option<File>> {
     Ok(Some(dir))
 }
 
-/// Opens a directory or a regular file. Returns `None` for anything else, and for a file with a second hard link.
+/// Opens a directory or a regular file. Returns `None` for anything else, and for a file with a
+/// second hard link.
 fn open(path: &Path) -> io::Result<Option<File>> {
     let named = match path.symlink_metadata() {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),

@@ -11,7 +11,8 @@ use zeroize::Zeroizing;
 
 /// An open NSS database.
 ///
-/// A process can have only one open database. Opening another one blocks until the first is dropped.
+/// A process can have only one open database. Opening another one blocks until the first is
+/// dropped.
 #[derive(Debug)]
 pub struct Database {
     // Fields are dropped in this order: the session must end before the library is finalized.
@@ -66,7 +67,8 @@ impl Database {
                 Ok(database) => return Ok(database),
             }
         }
-        // A program died while it wrote. SQLite rolls back as soon as someone opens the file for writing.
+        // A program died while it wrote. SQLite rolls back as soon as someone opens the file for
+        // writing.
         let rolled_back = access == Access::Read && Self::start(at, dir, Access::Write).is_ok();
         let interrupted = CertError::Interrupted {
             dir: dir.to_owned(),
@@ -107,7 +109,8 @@ impl Database {
         })
     }
 
-    /// Returns the names of the certificate file and the key file in `dir`, in the current or the old format.
+    /// Returns the names of the certificate file and the key file in `dir`, in the current or the
+    /// old format.
     ///
     /// `None` if there is no database.
     #[must_use]
@@ -118,7 +121,8 @@ impl Database {
             .find(|[certificates, _]| dir.join(certificates).is_file())
     }
 
-    /// Like [`Self::files`], but fails without a database. A directory that the user may not search is not called empty.
+    /// Like [`Self::files`], but fails without a database. A directory that the user may not search
+    /// is not called empty.
     pub fn existing_files(dir: &Path) -> Result<[&'static str; 2], CertError> {
         if let Some(files) = Self::files(dir) {
             return Ok(files);
@@ -135,7 +139,8 @@ impl Database {
         })
     }
 
-    /// Returns the content of `pkcs11.txt` as `certutil -N` writes it. NSS's own programs need this file.
+    /// Returns the content of `pkcs11.txt` as `certutil -N` writes it. NSS's own programs need this
+    /// file.
     #[must_use]
     pub fn module_list(dir: &Path) -> Vec<u8> {
         let mut text =
@@ -155,7 +160,8 @@ impl Database {
         &self.session
     }
 
-    /// Returns a function for `map_err` that converts an error of reading or writing, and names a damaged file.
+    /// Returns a function for `map_err` that converts an error of reading or writing, and names a
+    /// damaged file.
     pub(super) fn failed(&self, operation: &'static str) -> impl Fn(Error) -> CertError {
         move |error| find_damage(&self.dir).unwrap_or_else(|| nss_error(operation)(error))
     }

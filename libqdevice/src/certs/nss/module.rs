@@ -33,7 +33,8 @@ pub(super) struct Softoken {
 impl Softoken {
     /// Loads the library and initializes it for the database in `dir`.
     ///
-    /// Only one instance per process is possible, so this blocks until another thread drops its own.
+    /// Only one instance per process is possible, so this blocks until another thread drops its
+    /// own.
     pub(super) fn start(dir: &Path, access: Access) -> Result<Self, StartError> {
         let mut lock = LOADED.lock().unwrap_or_else(PoisonError::into_inner);
         let context = match &*lock {
@@ -106,7 +107,8 @@ pub(super) enum StartError {
 /// A [`Softoken`] holds the lock, because a process can have only one at a time.
 static LOADED: Mutex<Option<Pkcs11>> = Mutex::new(None);
 
-/// Return codes of NSS if it cannot open `cert9.db` or `key4.db`. [NSS pkcs11n.h, `CKR_NSS_*DB_FAILED`]
+/// Return codes of NSS if it cannot open `cert9.db` or `key4.db`. [NSS pkcs11n.h,
+/// `CKR_NSS_*DB_FAILED`]
 const CERTDB_FAILED: std::ffi::c_ulong = 0xCE53_4351;
 const KEYDB_FAILED: std::ffi::c_ulong = 0xCE53_4352;
 
@@ -131,7 +133,8 @@ fn load() -> Result<Pkcs11, CertError> {
         .ok_or(CertError::NoLibrary { reason: first })
 }
 
-/// Returns the library's possible paths: `/usr/lib/TRIPLET/nss` on older Debian, `/usr/lib64` elsewhere.
+/// Returns the library's possible paths: `/usr/lib/TRIPLET/nss` on older Debian, `/usr/lib64`
+/// elsewhere.
 fn library_paths() -> Vec<PathBuf> {
     let mut dirs = vec![PathBuf::from("/usr/lib64"), PathBuf::from("/usr/lib64/nss")];
     let triplets = fs::read_dir("/usr/lib").into_iter().flatten().flatten();

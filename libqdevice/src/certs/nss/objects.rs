@@ -180,8 +180,8 @@ impl Database {
     }
 }
 
-/// Returns the id that links a certificate to its keys: SHA-1 of the RSA modulus or the curve point.
-/// [NSS lib/pk11wrap, `PK11_MakeIDFromPubKey`]
+/// Returns the id that links a certificate to its keys: SHA-1 of the RSA modulus or the curve
+/// point. [NSS lib/pk11wrap, `PK11_MakeIDFromPubKey`]
 pub(super) fn key_id<T: HasPublic>(key: &PKeyRef<T>) -> Result<Vec<u8>, CertError> {
     let value = match key.id() {
         Id::RSA | Id::RSA_PSS => map_openssl(key.rsa())?.n().to_vec(),

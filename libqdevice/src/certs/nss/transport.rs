@@ -203,7 +203,8 @@ const BLOCK: usize = 16;
 
 /// Parses a private key in PKCS#8 format.
 ///
-/// `PKey` would search all decoders of OpenSSL, which is a tenth of the work when a server starts. So an RSA key goes to `Rsa`.
+/// `PKey` would search all decoders of OpenSSL, which is a tenth of the work when a server starts.
+/// So an RSA key goes to `Rsa`.
 fn parse_key(pkcs8: &[u8]) -> Result<Key, ErrorStack> {
     let rest = pkcs8.get(4..).and_then(|rest| rest.strip_prefix(&RSA_KEY));
     match rest.and_then(|rest| rest.get(2..)) {
@@ -212,8 +213,8 @@ fn parse_key(pkcs8: &[u8]) -> Result<Key, ErrorStack> {
     }
 }
 
-/// Start of an RSA key of 2048 bits or more in PKCS#8 format, between the length of the whole and that of the key.
-/// [RFC 5208; RFC 8017, rsaEncryption]
+/// Start of an RSA key of 2048 bits or more in PKCS#8 format, between the length of the whole and
+/// that of the key. [RFC 5208; RFC 8017, rsaEncryption]
 const RSA_KEY: [u8; 20] = [
     0x02, 0x01, 0x00, 0x30, 0x0d, 0x06, 0x09, 0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 0x01, 0x01, 0x01,
     0x05, 0x00, 0x04, 0x82,

@@ -55,8 +55,8 @@ impl Database {
             (2, Trust::Anchor),
             (1, Trust::Peer),
         ] {
-            // `cryptoki` cannot read these attributes, so search by value. Older NSS versions do not know that the
-            // attribute is a number and see its four bytes.
+            // `cryptoki` cannot read these attributes, so search by value. Older NSS versions do
+            // not know that the attribute is a number and see its four bytes.
             for wanted in [number(new, value.into()), raw(new, vec![0, 0, 0, value])] {
                 let mut template = template.to_vec();
                 template.push(wanted);
@@ -70,7 +70,8 @@ impl Database {
 
     /// Marks a certificate as a trusted CA, in the format that every NSS version reads.
     ///
-    /// The flags are those of the C project's shell scripts: `CT,,` on the server, `CT,c,c` on a node.
+    /// The flags are those of the C project's shell scripts: `CT,,` on the server, `CT,c,c` on a
+    /// node.
     pub fn trust_authority(&self, certificate: &X509Ref, side: Side) -> Result<(), CertError> {
         let other = match side {
             Side::Server => MUST_VERIFY,

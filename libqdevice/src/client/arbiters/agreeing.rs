@@ -1,10 +1,11 @@
 //! Runs the agreement protocol on a node by receiving, storing and sending announcements.
 //!
-//! Announcements travel over two channels. A corosync process group reaches the members of the ring without needing a server, whereas the
-//! servers' relays also work during a split.
+//! Announcements travel over two channels. A corosync process group reaches the members of the ring
+//! without needing a server, whereas the servers' relays also work during a split.
 //!
-//! Safety depends on the order of three steps: the node stores a new agreement, withdraws any vote that is not valid under it, and only
-//! then announces it. The guard holds announcements back until votequorum has accepted the withdrawal.
+//! Safety depends on the order of three steps: the node stores a new agreement, withdraws any vote
+//! that is not valid under it, and only then announces it. The guard holds announcements back until
+//! votequorum has accepted the withdrawal.
 
 use super::consensus::{Consensus, StoredAgreement};
 use super::outsiders::Outsiders;
@@ -31,9 +32,11 @@ pub(in crate::client) struct Agreeing {
     /// Whether the last attempt to store the current state has failed.
     cannot_store: bool,
     outsiders: Outsiders,
-    /// Number of the first announcement sent after the guard started to [probe the ring](Guard::probe_ring).
+    /// Number of the first announcement sent after the guard started to
+    /// [probe the ring](Guard::probe_ring).
     probe: u64,
-    /// Whether the delay before a takeover has elapsed, but the new agreement has not been stored yet.
+    /// Whether the delay before a takeover has elapsed, but the new agreement has not been stored
+    /// yet.
     is_replacing: bool,
 }
 
@@ -94,7 +97,8 @@ impl Agreeing {
             .any(|channel| channel.nodes.contains(&node))
     }
 
-    /// Returns the other nodes that are connected to a server, or `None` if the server has not reported them.
+    /// Returns the other nodes that are connected to a server, or `None` if the server has not
+    /// reported them.
     pub(in crate::client) fn nodes_at(&self, server: usize) -> Option<&BTreeSet<NodeId>> {
         Some(&self.channels.get(&server)?.nodes)
     }
@@ -104,10 +108,11 @@ impl Agreeing {
         !self.consensus.own().has_agreed_arbiters
     }
 
-    /// Returns the active sets of arbiters. To cast the vote, the node needs grants from a majority of each set.
+    /// Returns the active sets of arbiters. To cast the vote, the node needs grants from a majority
+    /// of each set.
     ///
-    /// If another node has announced a newer agreement, the result also includes the sets from that agreement. This applies even if this node
-    /// has not been able to store the newer agreement.
+    /// If another node has announced a newer agreement, the result also includes the sets from that
+    /// agreement. This applies even if this node has not been able to store the newer agreement.
     pub(in crate::client) fn quorum(&self, servers: &Servers, guard: &Guard) -> Quorum {
         let own = &self.consensus.own().agreement.sets;
         let newer = self
@@ -135,8 +140,9 @@ impl Agreeing {
         }
     }
 
-    /// Returns the ring members that are blocking a change of arbiters because this node cannot reach them. These members are neither in the
-    /// process group nor connected to one of this node's servers.
+    /// Returns the ring members that are blocking a change of arbiters because this node cannot
+    /// reach them. These members are neither in the process group nor connected to one of this
+    /// node's servers.
     fn unheard_members(&self, local: &Local) -> BTreeSet<NodeId> {
         let consensus = &self.consensus;
         if consensus.own().counts_wanted()
@@ -165,7 +171,8 @@ impl Agreeing {
             && quorum.suffice(|server| turn.guard.grant(server).is_held())
     }
 
-    /// Handles an announcement delivered by the process group. The group also delivers this node's own announcements.
+    /// Handles an announcement delivered by the process group. The group also delivers this node's
+    /// own announcements.
     pub(in crate::client) fn on_group_text(
         &mut self,
         node: NodeId,
@@ -194,7 +201,8 @@ impl Agreeing {
         self.is_replacing = is_replacing;
     }
 
-    /// Allows this node to vote again if it had stopped voting because other nodes use a different cluster name.
+    /// Allows this node to vote again if it had stopped voting because other nodes use a different
+    /// cluster name.
     pub(super) fn stop_yielding(&mut self) {
         self.consensus.stop_yielding();
     }
@@ -226,7 +234,8 @@ impl Agreeing {
         }
     }
 
-    /// Handles the result of writing the agreement to disk. On success the agreement takes effect, and on failure the write is retried later.
+    /// Handles the result of writing the agreement to disk. On success the agreement takes effect,
+    /// and on failure the write is retried later.
     pub(in crate::client) fn on_stored(&mut self, is_stored: bool) {
         let next = if is_stored {
             Store::Idle
@@ -242,7 +251,8 @@ impl Agreeing {
         };
         self.cannot_store = !is_stored;
         if is_stored {
-            // A takeover is abandoned if the old arbiters returned during the write. The next step then stores the old agreement again.
+            // A takeover is abandoned if the old arbiters returned during the write. The next step
+            // then stores the old agreement again.
             if !is_take_over || self.has_lost_arbiters() {
                 self.consensus.adopt(state.agreement.clone());
             }
@@ -264,7 +274,8 @@ impl Agreeing {
         let mut own = Announcement {
             nodes: config.nodes.ids().collect(),
             wanted: servers.wanted(turn.guard),
-            // The first agreement waits for a server's identity, because it would otherwise accept any server with the same name.
+            // The first agreement waits for a server's identity, because it would otherwise accept
+            // any server with the same name.
             is_ready: !old.agreement.sets.is_empty() || !self.channels.is_empty(),
             has_agreed_arbiters: true,
             heartbeat: config.heartbeat,
@@ -282,14 +293,15 @@ impl Agreeing {
         }
         own.lacks_processes = !is_asked || !servers.has_reached_all_running(turn.now);
         if self.consensus.may_vote_independently() {
-            // Only report connections older than `age`. Otherwise a server restart that other nodes have not noticed yet would look like a
-            // second server.
+            // Only report connections older than `age`. Otherwise a server restart that other nodes
+            // have not noticed yet would look like a second server.
             let age = vote_times::silent(self.consensus.longest_heartbeat());
             if let Some(runs) = servers.runs(age, turn.now) {
                 own.runs = runs;
             }
         }
-        // The other nodes only need to know about this node's connections while the agreement differs from corosync.conf.
+        // The other nodes only need to know about this node's connections while the agreement
+        // differs from corosync.conf.
         if !own.counts_wanted() {
             let quorum = self.quorum(servers, turn.guard);
             let has_vote = quorum.suffice(|server| turn.is_backed_by(server));
@@ -305,7 +317,8 @@ impl Agreeing {
         self.consensus.announce(own);
     }
 
-    /// Tells the other nodes what has changed, and takes the next step of the agreement if there is one.
+    /// Tells the other nodes what has changed, and takes the next step of the agreement if there is
+    /// one.
     pub(in crate::client) fn step(&mut self, turn: &mut Turn<'_>) {
         debug_assert!(
             self.consensus.own().agreement.number() <= self.stored.agreement.number(),
@@ -373,6 +386,6 @@ impl Agreeing {
     }
 }
 
-/// Interval at which the node repeats its announcement, in case a message was lost. Announcements are repeated while the nodes disagree or a
-/// probe of the ring is pending.
+/// Interval at which the node repeats its announcement, in case a message was lost. Announcements
+/// are repeated while the nodes disagree or a probe of the ring is pending.
 const REPEAT_INTERVAL: Millis = Millis(10_000);

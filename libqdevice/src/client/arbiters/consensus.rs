@@ -1,18 +1,21 @@
 //! The protocol by which the nodes agree on their arbiters.
 //!
-//! If each node chose its arbiters independently, two partitions could get the vote from different ones. The nodes therefore change
-//! arbiters in numbered steps, much like Raft's joint consensus:
+//! If each node chose its arbiters independently, two partitions could get the vote from different
+//! ones. The nodes therefore change arbiters in numbered steps, much like Raft's joint consensus:
 //!
-//! - A node takes the next step only when all configured nodes have stored the current one, so no two nodes are more than one step apart.
-//! - Between the old and the new set of arbiters, there is a joint step in which the vote needs a majority of both. Consecutive steps
-//!   therefore always have a set in common.
-//! - A node stores only one agreement per step, so it does not matter which node takes a step first, or whether several do so at once.
+//! - A node takes the next step only when all configured nodes have stored the current one, so no
+//!   two nodes are more than one step apart.
+//! - Between the old and the new set of arbiters, there is a joint step in which the vote needs a
+//!   majority of both. Consecutive steps therefore always have a set in common.
+//! - A node stores only one agreement per step, so it does not matter which node takes a step
+//!   first, or whether several do so at once.
 //!
-//! An administrator can order a takeover, which starts a new sequence of steps. Other nodes adopt it when they learn of it,
-//! unless it looks obsolete to them (see `Consensus::is_obsolete`).
+//! An administrator can order a takeover, which starts a new sequence of steps. Other nodes adopt
+//! it when they learn of it, unless it looks obsolete to them (see `Consensus::is_obsolete`).
 //!
-//! Before the first agreement, or while any node does not support the protocol, each node uses the arbiters in its own corosync.conf. If
-//! these turn out to be different servers, the first agreement takes the list of the node with the lowest id.
+//! Before the first agreement, or while any node does not support the protocol, each node uses the
+//! arbiters in its own corosync.conf. If these turn out to be different servers, the first
+//! agreement takes the list of the node with the lowest id.
 
 use crate::base::{Millis, NodeId};
 use crate::wire::{Agreement, Announcement, Arbiter, is_same, is_same_host};
@@ -27,11 +30,13 @@ pub(in crate::client) struct Consensus {
     own: Announcement,
     /// Latest announcements of the other nodes.
     heard: BTreeMap<NodeId, Announcement>,
-    /// Connected nodes that do not support the agreement, because they run the C program or an older release.
+    /// Connected nodes that do not support the agreement, because they run the C program or an
+    /// older release.
     silent: BTreeSet<NodeId>,
     /// Last known heartbeat intervals of the other nodes.
     heartbeats: BTreeMap<NodeId, Millis>,
-    /// Members of the corosync process group. Announcements from these nodes are known to be up to date.
+    /// Members of the corosync process group. Announcements from these nodes are known to be up to
+    /// date.
     group_members: BTreeSet<NodeId>,
     yields_to: BTreeSet<NodeId>,
     /// Whether this node is quorate and has the vote of its active arbiters.
@@ -46,7 +51,8 @@ pub struct StoredAgreement {
     pub number: u64,
     /// Last known heartbeat intervals of the other nodes.
     pub heartbeats: BTreeMap<NodeId, Millis>,
-    /// Nodes that have a lower id than this node and get a vote under a different cluster name. This node only votes if there are no such nodes.
+    /// Nodes that have a lower id than this node and get a vote under a different cluster name.
+    /// This node only votes if there are no such nodes.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub yields_to: BTreeSet<NodeId>,
 }
@@ -60,8 +66,9 @@ impl StoredAgreement {
 }
 
 impl Consensus {
-    /// Creates the state of a node that has just started. `number` is the initial announcement number, and must exceed every number that the
-    /// node has used before. The current time is a suitable value.
+    /// Creates the state of a node that has just started. `number` is the initial announcement
+    /// number, and must exceed every number that the node has used before. The current time is a
+    /// suitable value.
     pub(super) fn new(node: NodeId, number: u64, stored: StoredAgreement) -> Self {
         Self {
             node,
@@ -100,7 +107,8 @@ impl Consensus {
         &self.silent
     }
 
-    /// Returns the configured nodes that have a lower id than this node and get a vote under a different cluster name.
+    /// Returns the configured nodes that have a lower id than this node and get a vote under a
+    /// different cluster name.
     pub(in crate::client) fn yields_to(&self) -> impl Iterator<Item = &NodeId> {
         self.yields_to.intersection(&self.own.nodes)
     }
@@ -118,7 +126,8 @@ impl Consensus {
         self.yields_to.clear();
     }
 
-    /// Whether another node may be getting a separate vote, because it uses different servers or a different cluster name.
+    /// Whether another node may be getting a separate vote, because it uses different servers or a
+    /// different cluster name.
     pub(super) fn may_vote_independently(&self) -> bool {
         let is_open = self.own.agreement.sets.is_empty();
         self.others().any(|peer| {
@@ -135,7 +144,8 @@ impl Consensus {
             .filter_map(|node| self.heard.get(node))
     }
 
-    /// Replaces this node's announcement, and increments the announcement number if the contents have changed.
+    /// Replaces this node's announcement, and increments the announcement number if the contents
+    /// have changed.
     pub(super) fn announce(&mut self, own: Announcement) {
         if self.own != own {
             self.own = own;
@@ -155,7 +165,8 @@ impl Consensus {
         });
     }
 
-    /// Returns the state to write to disk. The state contains the agreement `next`, or the current agreement if `next` is `None`.
+    /// Returns the state to write to disk. The state contains the agreement `next`, or the current
+    /// agreement if `next` is `None`.
     pub(super) fn to_store(&self, next: Option<Agreement>) -> StoredAgreement {
         StoredAgreement {
             agreement: next.unwrap_or_else(|| self.own.agreement.clone()),
@@ -165,7 +176,8 @@ impl Consensus {
         }
     }
 
-    /// Handles another node's announcement, unless a newer one has already arrived over a different channel.
+    /// Handles another node's announcement, unless a newer one has already arrived over a different
+    /// channel.
     pub(super) fn hear(&mut self, node: NodeId, announcement: Announcement) {
         let known = self.heard.get(&node);
         if node == self.node || known.is_some_and(|known| known.number >= announcement.number) {
@@ -181,8 +193,9 @@ impl Consensus {
         self.heard.insert(node, announcement);
     }
 
-    /// Forgets the last announcement number of a node that has disconnected, so that its next announcement is accepted. The node may restart
-    /// with a lower number if it has lost its stored state and its clock has changed.
+    /// Forgets the last announcement number of a node that has disconnected, so that its next
+    /// announcement is accepted. The node may restart with a lower number if it has lost its stored
+    /// state and its clock has changed.
     pub(super) fn expect_new_numbers(&mut self, node: NodeId) {
         if let Some(known) = self.heard.get_mut(&node) {
             known.number = 0;
@@ -220,7 +233,8 @@ impl Consensus {
         nodes.all(|node| *node == self.node || self.heartbeats.contains_key(node))
     }
 
-    /// Whether every configured node has announced that it uses `wait_for_all` and has the same node list as this node.
+    /// Whether every configured node has announced that it uses `wait_for_all` and has the same
+    /// node list as this node.
     pub(super) fn all_wait_for_all(&self) -> bool {
         self.own.waits_for_all
             && self.own.nodes.iter().all(|node| {
@@ -229,12 +243,14 @@ impl Consensus {
             })
     }
 
-    /// Returns the newest agreement announced by another node, or `None` if that agreement is obsolete or no newer than this node's own.
+    /// Returns the newest agreement announced by another node, or `None` if that agreement is
+    /// obsolete or no newer than this node's own.
     pub(super) fn newer(&self) -> Option<&Agreement> {
         self.newest().filter(|newest| !self.is_obsolete(newest))
     }
 
-    /// Returns the announced agreement with the highest [`rank`], or `None` if no agreement ranks higher than this node's own.
+    /// Returns the announced agreement with the highest [`rank`], or `None` if no agreement ranks
+    /// higher than this node's own.
     fn newest(&self) -> Option<&Agreement> {
         self.own
             .nodes
@@ -248,16 +264,19 @@ impl Consensus {
             .max_by_key(|agreement| rank(agreement))
     }
 
-    /// Whether `agreement` is left over from an earlier setup of the device, and should be replaced despite its higher number.
+    /// Whether `agreement` is left over from an earlier setup of the device, and should be replaced
+    /// despite its higher number.
     ///
-    /// Removing the device and setting it up again restarts the numbering, so nodes that were off at the time rejoin with a higher number.
-    /// Their agreement is considered obsolete if both of the following are true:
+    /// Removing the device and setting it up again restarts the numbering, so nodes that were off
+    /// at the time rejoin with a higher number. Their agreement is considered obsolete if both of
+    /// the following are true:
     ///
     /// - Their corosync.conf lists the arbiters that currently give this quorate node its vote.
     /// - They cannot reach the arbiters in `agreement`.
     ///
-    /// If their corosync.conf still lists the arbiters in `agreement`, this node adopts the agreement, even at the cost of losing quorum. This
-    /// node may itself have been restored from an old snapshot, in which case an absent node could be quorate under `agreement`.
+    /// If their corosync.conf still lists the arbiters in `agreement`, this node adopts the
+    /// agreement, even at the cost of losing quorum. This node may itself have been restored from
+    /// an old snapshot, in which case an absent node could be quorate under `agreement`.
     fn is_obsolete(&self, agreement: &Agreement) -> bool {
         let mut holders = self
             .others()
@@ -266,7 +285,8 @@ impl Consensus {
             && self.own.counts_wanted()
             && !agreement.sets.is_empty()
             && !agreement.sets.iter().any(|set| self.is_wanted(set))
-            // A node that has not reached any server can only compare names, so it may report that its configured list is the agreed one.
+            // A node that has not reached any server can only compare names, so it may report that
+            // its configured list is the agreed one.
             && holders.all(|peer| self.is_wanted(&peer.wanted) && (peer.counts_wanted() || !peer.has_agreed_arbiters))
     }
 
@@ -275,11 +295,12 @@ impl Consensus {
         is_same(set, &self.own.wanted)
     }
 
-    /// Whether `peer` has started a change of arbiters without this node's consent. This can happen if the cluster was cloned: a peer outside
-    /// this ring may be a clone, and may have obtained the consent from this node's clone.
+    /// Whether `peer` has started a change of arbiters without this node's consent. This can happen
+    /// if the cluster was cloned: a peer outside this ring may be a clone, and may have obtained
+    /// the consent from this node's clone.
     ///
-    /// Ignoring such a change is safe. The peer still needs a majority of this node's arbiters until the change is complete, and cannot
-    /// complete the change without this node.
+    /// Ignoring such a change is safe. The peer still needs a majority of this node's arbiters
+    /// until the change is complete, and cannot complete the change without this node.
     fn refuses(&self, peer: &Announcement) -> bool {
         let current = &self.own.agreement;
         let next = &peer.agreement;
@@ -292,11 +313,13 @@ impl Consensus {
             && !self.is_wanted(&peer.wanted)
     }
 
-    /// Returns the agreement that this node must store next, or `None` if the current agreement stays in effect.
+    /// Returns the agreement that this node must store next, or `None` if the current agreement
+    /// stays in effect.
     pub(super) fn next(&self) -> Option<Agreement> {
         let current = &self.own.agreement;
         match self.newest() {
-            // Replace the obsolete agreement as a takeover would. There is no need to wait for leases, because this node keeps its arbiters.
+            // Replace the obsolete agreement as a takeover would. There is no need to wait for
+            // leases, because this node keeps its arbiters.
             Some(newest) if self.is_obsolete(newest) => Some(Agreement {
                 take_overs: newest.take_overs.saturating_add(1),
                 step: 0,
@@ -331,9 +354,10 @@ impl Consensus {
         }
         let different: BTreeSet<_> = all.iter().map(|peer| &peer.agreement.sets).collect();
         if different.len() > 1 {
-            // Several nodes took this step concurrently with different results. The next step requires all of their
-            // sets, sorted so that every node stores the same list. The step after that can safely keep any one set,
-            // and a normal change follows if it is the wrong one.
+            // Several nodes took this step concurrently with different results. The next step
+            // requires all of their sets, sorted so that every node stores the same list. The step
+            // after that can safely keep any one set, and a normal change follows if it is the
+            // wrong one.
             let is_open = different.iter().any(|sets| sets.is_empty());
             let sets: BTreeSet<_> = different.into_iter().flatten().cloned().collect();
             return Some(self.step_to(if is_open {
@@ -357,8 +381,8 @@ impl Consensus {
         }
     }
 
-    /// Returns `wanted` with unknown identities filled in from the agreement. An identity is unknown if no running daemon has reached the
-    /// arbiter yet.
+    /// Returns `wanted` with unknown identities filled in from the agreement. An identity is
+    /// unknown if no running daemon has reached the arbiter yet.
     fn with_agreed_ids(&self, wanted: &BTreeSet<Arbiter>) -> BTreeSet<Arbiter> {
         let newest_first = self.own.agreement.sets.iter().rev();
         wanted
@@ -377,8 +401,9 @@ impl Consensus {
         }
     }
 
-    /// Resolves a conflict between configurations by returning the arbiters of the node with the lowest id. Returns `None` unless the nodes are
-    /// known to use different servers, rather than different names for the same servers.
+    /// Resolves a conflict between configurations by returning the arbiters of the node with the
+    /// lowest id. Returns `None` unless the nodes are known to use different servers, rather than
+    /// different names for the same servers.
     fn wanted_by_lowest(&self, all: &[&Announcement]) -> Option<BTreeSet<Arbiter>> {
         let runs: BTreeSet<_> = all.iter().map(|peer| &peer.runs).collect();
         let are_apart = runs.len() > 1 && runs.iter().all(|runs| !runs.is_empty());
@@ -386,8 +411,8 @@ impl Consensus {
         (are_apart && self.own.nodes.is_subset(&self.group_members)).then(|| lowest.wanted.clone())
     }
 
-    /// Whether all nodes have stored the current agreement and list the agreed arbiters in their corosync.conf. Nodes that have sent no
-    /// announcement are ignored.
+    /// Whether all nodes have stored the current agreement and list the agreed arbiters in their
+    /// corosync.conf. Nodes that have sent no announcement are ignored.
     pub(in crate::client) fn is_settled(&self) -> bool {
         let current = &self.own.agreement;
         let mut all = self.others().chain([&self.own]);
@@ -395,15 +420,16 @@ impl Consensus {
             && all.all(|peer| peer.agreement.number() == current.number() && peer.counts_wanted())
     }
 
-    /// Returns an agreement that switches directly to the arbiters in this node's corosync.conf, without a joint step. An administrator must
-    /// have confirmed that the absent nodes do not form a working, quorate partition.
+    /// Returns an agreement that switches directly to the arbiters in this node's corosync.conf,
+    /// without a joint step. An administrator must have confirmed that the absent nodes do not form
+    /// a working, quorate partition.
     ///
     /// Returns `None` in any of these cases:
     ///
     /// - The configured arbiters are already active.
     /// - The currently agreed arbiters are reachable.
-    /// - One of the host names leads to a different server on another ring member. That member would adopt the new agreement too, but would get
-    ///   its vote from the other server.
+    /// - One of the host names leads to a different server on another ring member. That member
+    ///   would adopt the new agreement too, but would get its vote from the other server.
     pub(super) fn take_over(&self) -> Option<Agreement> {
         let current = &self.own.agreement;
         let mut members = self
@@ -420,10 +446,12 @@ impl Consensus {
     }
 }
 
-/// Returns the sort key of an agreement. An agreement with a higher key replaces one with a lower key.
+/// Returns the sort key of an agreement. An agreement with a higher key replaces one with a lower
+/// key.
 ///
-/// Two independent takeovers can produce agreements with the same number but no set of arbiters in common. A joint step cannot reconcile them
-/// while nodes are absent. The key therefore includes the sets as a tie-breaker, so that all nodes in contact choose the same agreement.
+/// Two independent takeovers can produce agreements with the same number but no set of arbiters in
+/// common. A joint step cannot reconcile them while nodes are absent. The key therefore includes
+/// the sets as a tie-breaker, so that all nodes in contact choose the same agreement.
 fn rank(agreement: &Agreement) -> ((u64, u64), &[BTreeSet<Arbiter>]) {
     let is_take_over = agreement.take_overs > 0 && agreement.step == 0;
     let sets = if is_take_over {
@@ -434,13 +462,15 @@ fn rank(agreement: &Agreement) -> ((u64, u64), &[BTreeSet<Arbiter>]) {
     (agreement.number(), sets)
 }
 
-/// Whether `node` is ready to switch to its configured arbiters. This requires that each host name leads to the same server on all nodes.
-/// Otherwise both halves of a split could get a vote, each from a different server.
+/// Whether `node` is ready to switch to its configured arbiters. This requires that each host name
+/// leads to the same server on all nodes. Otherwise both halves of a split could get a vote, each
+/// from a different server.
 fn is_ready(node: &Announcement, all: &[&Announcement]) -> bool {
     node.is_ready && !all.iter().any(|other| node.reaches_other_server(other))
 }
 
-/// Whether the agreement needs updating, because `wanted` lists different arbiters or contains an identity that is missing from `agreed`.
+/// Whether the agreement needs updating, because `wanted` lists different arbiters or contains an
+/// identity that is missing from `agreed`.
 fn is_new(wanted: &BTreeSet<Arbiter>, agreed: &BTreeSet<Arbiter>) -> bool {
     !is_same(wanted, agreed)
         || !wanted.iter().all(|arbiter| {
@@ -451,10 +481,11 @@ fn is_new(wanted: &BTreeSet<Arbiter>, agreed: &BTreeSet<Arbiter>) -> bool {
         })
 }
 
-/// Returns the arbiters that all nodes have in their corosync.conf, or `None` if their lists differ.
+/// Returns the arbiters that all nodes have in their corosync.conf, or `None` if their lists
+/// differ.
 ///
-/// An arbiter's identity is included as soon as any node announces it. Requiring it from all nodes would not work, because older releases never
-/// announce that a server is anonymous.
+/// An arbiter's identity is included as soon as any node announces it. Requiring it from all nodes
+/// would not work, because older releases never announce that a server is anonymous.
 fn wanted_by(all: &[&Announcement]) -> Option<BTreeSet<Arbiter>> {
     if !all
         .iter()
@@ -462,7 +493,8 @@ fn wanted_by(all: &[&Announcement]) -> Option<BTreeSet<Arbiter>> {
     {
         return None;
     }
-    // Use another node's spelling of the names, in case it runs an older release that compares them exactly.
+    // Use another node's spelling of the names, in case it runs an older release that compares them
+    // exactly.
     let wanted = &all.first()?.wanted;
     Some(
         wanted
@@ -472,7 +504,8 @@ fn wanted_by(all: &[&Announcement]) -> Option<BTreeSet<Arbiter>> {
     )
 }
 
-/// Returns a copy of `arbiter`. If its identity is unknown, the copy gets the first known identity in `sets` with the same host name.
+/// Returns a copy of `arbiter`. If its identity is unknown, the copy gets the first known identity
+/// in `sets` with the same host name.
 fn identified<'a>(arbiter: &Arbiter, sets: impl Iterator<Item = &'a BTreeSet<Arbiter>>) -> Arbiter {
     let id = sets
         .flatten()
@@ -778,7 +811,8 @@ mod tests {
         assert_eq!(cluster.sets(1), expected);
     }
 
-    /// Goes through all states that can follow from `start` with `changes` changes of corosync.conf and `restarts`.
+    /// Goes through all states that can follow from `start` with `changes` changes of corosync.conf
+    /// and `restarts`.
     fn explore(start: Cluster, lists: &[&[&str]], changes: usize, restarts: usize) -> usize {
         let mut known = BTreeSet::from([(start.clone(), changes, restarts)]);
         let mut open = vec![(start, changes, restarts)];

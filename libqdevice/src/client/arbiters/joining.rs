@@ -1,13 +1,17 @@
-//! Keeps a new device from voting after `corosync-qdevice-tool join` until all nodes use the same arbiters.
+//! Keeps a new device from voting after `corosync-qdevice-tool join` until all nodes use the same
+//! arbiters.
 //!
-//! Until then, another node may be quorate independently, through `two_node` or a different arbiter. An announcement from its daemon rules
-//! out both: it lists the node's arbiters, and votequorum would have rejected the daemon if `two_node` were set. A registration in
-//! votequorum is not enough, because it can be left over from a daemon that has exited.
+//! Until then, another node may be quorate independently, through `two_node` or a different
+//! arbiter. An announcement from its daemon rules out both: it lists the node's arbiters, and
+//! votequorum would have rejected the daemon if `two_node` were set. A registration in votequorum
+//! is not enough, because it can be left over from a daemon that has exited.
 //!
-//! A node does not poll while it waits, so any device that votequorum reports as alive is not waiting.
+//! A node does not poll while it waits, so any device that votequorum reports as alive is not
+//! waiting.
 //!
-//! A waiting node tells our server that it cannot use the vote. A C server does not understand this and might prefer the node to a quorate
-//! partition, so the node stays disconnected from C servers while another partition may exist.
+//! A waiting node tells our server that it cannot use the vote. A C server does not understand this
+//! and might prefer the node to a quorate partition, so the node stays disconnected from C servers
+//! while another partition may exist.
 
 use super::agreeing::Agreeing;
 use super::progress::awaited_for;
@@ -58,9 +62,11 @@ impl Joining {
         }
     }
 
-    /// Disconnects from C servers while there is a risk of wasting the vote, and reconnects once the risk has passed.
+    /// Disconnects from C servers while there is a risk of wasting the vote, and reconnects once
+    /// the risk has passed.
     ///
-    /// A C server might choose this joining node, which casts no vote, over absent nodes that need the vote.
+    /// A C server might choose this joining node, which casts no vote, over absent nodes that need
+    /// the vote.
     pub(in crate::client) fn avoid_c_servers(
         &mut self,
         servers: &mut Servers,
@@ -82,7 +88,8 @@ impl Joining {
         }
     }
 
-    /// Whether giving the vote to this ring could waste it: no member would cast the vote, while the absent nodes may need it.
+    /// Whether giving the vote to this ring could waste it: no member would cast the vote, while
+    /// the absent nodes may need it.
     fn may_waste_vote(&self, local: &Local) -> bool {
         let mut members = local.membership.nodes.ids();
         local.is_joining
@@ -98,8 +105,9 @@ impl Joining {
         turn.tell(Notice::JoiningEnded);
     }
 
-    /// Whether this node can stop waiting and start to vote. That is the case once all nodes have agreed on the arbiters, or if another ring
-    /// member already has a working device with the same arbiters.
+    /// Whether this node can stop waiting and start to vote. That is the case once all nodes have
+    /// agreed on the arbiters, or if another ring member already has a working device with the same
+    /// arbiters.
     pub(in crate::client) fn is_over(&self, peers: &Peers<'_>) -> bool {
         peers.others().all(|node| peers.has_agreed(node))
             || peers
@@ -107,13 +115,15 @@ impl Joining {
                 .any(|node| self.has_working_device(node, peers))
     }
 
-    /// Whether `node` is a ring member with a working device that uses the same arbiters as this node.
+    /// Whether `node` is a ring member with a working device that uses the same arbiters as this
+    /// node.
     ///
-    /// If the nodes have no agreement, a device is only considered working while it casts the vote. A device that is merely alive may be
-    /// waiting for an absent node that still uses an earlier arbiter, and this node could not detect that.
+    /// If the nodes have no agreement, a device is only considered working while it casts the vote.
+    /// A device that is merely alive may be waiting for an absent node that still uses an earlier
+    /// arbiter, and this node could not detect that.
     ///
-    /// Returns `false` if `node` has announced that it is joining, whatever votequorum reports. votequorum's state may date from before the
-    /// daemon on `node` restarted.
+    /// Returns `false` if `node` has announced that it is joining, whatever votequorum reports.
+    /// votequorum's state may date from before the daemon on `node` restarted.
     fn has_working_device(&self, node: NodeId, peers: &Peers<'_>) -> bool {
         let has_agreement = !peers.own().agreement.sets.is_empty();
         let is_waiting = peers.announcement(node).is_some_and(|it| it.is_joining);
@@ -145,10 +155,11 @@ impl Peers<'_> {
             .collect()
     }
 
-    /// Returns the nodes that prevent the first agreement by having different arbiter names in their corosync.conf.
+    /// Returns the nodes that prevent the first agreement by having different arbiter names in
+    /// their corosync.conf.
     ///
-    /// Nodes that are joining are normally omitted, because they have started a change of arbiters that this node should follow. They are only
-    /// included if this node is joining too.
+    /// Nodes that are joining are normally omitted, because they have started a change of arbiters
+    /// that this node should follow. They are only included if this node is joining too.
     pub(in crate::client) fn with_other_names(&self) -> Vec<NodeId> {
         let own = self.own();
         if !own.agreement.sets.is_empty() {
@@ -163,7 +174,8 @@ impl Peers<'_> {
             .collect()
     }
 
-    /// Whether `node` has stored the same agreement as this node. If no agreement is possible, it is enough that both nodes use the same arbiters.
+    /// Whether `node` has stored the same agreement as this node. If no agreement is possible, it
+    /// is enough that both nodes use the same arbiters.
     fn has_agreed(&self, node: NodeId) -> bool {
         self.announcement(node).is_some_and(|other| {
             let is_final = !other.agreement.sets.is_empty()
@@ -178,8 +190,9 @@ impl Peers<'_> {
         let own = self.own();
         let consensus = self.agreeing.consensus();
         let Some(other) = self.announcement(node) else {
-            // Only our server can report a node that runs the C program or an early release. Absence from the process group is not enough
-            // to identify one, because during a split our own nodes leave the group before they leave the ring.
+            // Only our server can report a node that runs the C program or an early release.
+            // Absence from the process group is not enough to identify one, because during a split
+            // our own nodes leave the group before they leave the ring.
             let is_outside_group = consensus.is_in_group(self.local.config.node)
                 && !consensus.is_in_group(node)
                 && consensus.announcement(node).is_none();
@@ -190,7 +203,8 @@ impl Peers<'_> {
         let has_same_arbiters = !own.agreement.sets.is_empty()
             || is_same(&own.wanted, &other.wanted)
             || self.has_same_processes(other);
-        // Compare the server processes too, because a clone of a server has the same name and identity.
+        // Compare the server processes too, because a clone of a server has the same name and
+        // identity.
         let has_compared = !own.lacks_processes && !other.lacks_processes;
         other.agreement == own.agreement
             && has_same_arbiters
@@ -204,15 +218,15 @@ impl Peers<'_> {
         !other.runs.is_empty() && other.runs == self.own().runs
     }
 
-    /// Whether this node is connected to a C server. C servers do not relay announcements, so the nodes cannot reach their first agreement
-    /// through such a server.
+    /// Whether this node is connected to a C server. C servers do not relay announcements, so the
+    /// nodes cannot reach their first agreement through such a server.
     fn has_server_without_relay(&self) -> bool {
         let mut sessions = self.servers.iter().filter_map(|link| link.session());
         sessions.any(|session| !session.server().relay)
     }
 
-    /// Returns the latest announcement from `node`. Returns `None` if the node is not in the process group, because its announcement may then
-    /// be outdated.
+    /// Returns the latest announcement from `node`. Returns `None` if the node is not in the
+    /// process group, because its announcement may then be outdated.
     fn announcement(&self, node: NodeId) -> Option<&Announcement> {
         let consensus = self.agreeing.consensus();
         if consensus.is_in_group(node) {
@@ -244,5 +258,6 @@ fn wanted_names(announcement: &Announcement) -> BTreeSet<Arbiter> {
         .collect()
 }
 
-/// Interval between queries for the state of the other nodes' devices. votequorum has to be queried because it does not report changes of that state.
+/// Interval between queries for the state of the other nodes' devices. votequorum has to be queried
+/// because it does not report changes of that state.
 const READ_INTERVAL: Millis = Millis(500);

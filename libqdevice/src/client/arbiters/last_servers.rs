@@ -8,16 +8,18 @@ use std::collections::{BTreeMap, BTreeSet};
 /// Reserved id that represents a server that is no longer configured.
 pub const OTHER_SERVER: u64 = 0;
 
-/// Marker file that `corosync-qdevice-tool` creates. If the file exists at startup, the daemon casts no vote until all nodes use the same
-/// arbiters, and then deletes the file.
+/// Marker file that `corosync-qdevice-tool` creates. If the file exists at startup, the daemon
+/// casts no vote until all nodes use the same arbiters, and then deletes the file.
 ///
 /// Only the tool reads the file's contents. The file is empty for a new device.
 pub const JOINING_FILE: &str = "/var/lib/corosync/qdevice-joining";
 
-/// Persistent record of the servers that gave this node the vote, and of the nodes' agreement on arbiters.
+/// Persistent record of the servers that gave this node the vote, and of the nodes' agreement on
+/// arbiters.
 ///
-/// When a cluster switches servers, the new server withholds the vote until all nodes have left the old server. The new server learns of the
-/// switch from the nodes, so each node must remember its old server across restarts.
+/// When a cluster switches servers, the new server withholds the vote until all nodes have left the
+/// old server. The new server learns of the switch from the nodes, so each node must remember its
+/// old server across restarts.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
 pub struct LastServers {
     cluster: String,
@@ -40,7 +42,8 @@ impl LastServers {
         }
     }
 
-    /// Parses the contents of the file. Returns an empty list if the file was written for another cluster.
+    /// Parses the contents of the file. Returns an empty list if the file was written for another
+    /// cluster.
     pub fn from_text(text: &[u8], cluster: &ClusterName) -> Result<Self, StoredFault> {
         let stored: Self = parse_stored(text, &[1])?;
         if stored.cluster == cluster.to_string() {
@@ -50,19 +53,21 @@ impl LastServers {
         }
     }
 
-    /// Records this node's corosync addresses. If none of them matches the previously stored addresses, clears the servers and the agreement,
-    /// and returns `true`.
+    /// Records this node's corosync addresses. If none of them matches the previously stored
+    /// addresses, clears the servers and the agreement, and returns `true`.
     ///
-    /// Different addresses mean that the cluster has moved or that this machine is a clone. A clone must not connect to the original cluster's
-    /// servers.
+    /// Different addresses mean that the cluster has moved or that this machine is a clone. A clone
+    /// must not connect to the original cluster's servers.
     pub fn bind(&mut self, cmap: &CmapSnapshot, node: NodeId) -> bool {
-        // The value looks like "r(0) ip(192.0.2.1) r(1) ip(2001:db8::1) ". Unlike corosync.conf, it never contains host names.
+        // The value looks like "r(0) ip(192.0.2.1) r(1) ip(2001:db8::1) ". Unlike corosync.conf, it
+        // never contains host names.
         let text = cmap.text(&format!("runtime.members.{node}.ip"));
         let words = text.as_deref().unwrap_or_default().split_whitespace();
         self.bind_to(words.filter_map(|word| word.strip_prefix("ip(")?.strip_suffix(')')))
     }
 
-    /// Like [`Self::bind`], but takes corosync's current or future addresses from the caller instead of reading them from cmap.
+    /// Like [`Self::bind`], but takes corosync's current or future addresses from the caller
+    /// instead of reading them from cmap.
     pub fn bind_to<'a>(&mut self, addresses: impl Iterator<Item = &'a str>) -> bool {
         // corosync uses the loopback address while its interface is down.
         let addresses: BTreeSet<String> = addresses
@@ -94,7 +99,8 @@ impl LastServers {
         serde_json::to_string(self).expect("all keys are texts or numbers") + "\n"
     }
 
-    /// Returns [`StartFacts::last_server`](crate::client::StartFacts::last_server) for the connection to `host`.
+    /// Returns [`StartFacts::last_server`](crate::client::StartFacts::last_server) for the
+    /// connection to `host`.
     pub fn id(&self, host: &str) -> Option<u64> {
         match self.ids.get(host) {
             Some(id) => Some(*id),
@@ -113,7 +119,8 @@ impl LastServers {
         self.ids.keys().map(String::as_str)
     }
 
-    /// Returns the arbiters from which an absent node may still get the vote, according to `report` and the stored list.
+    /// Returns the arbiters from which an absent node may still get the vote, according to `report`
+    /// and the stored list.
     pub fn earlier_arbiters(&self, report: &DeviceReport) -> Vec<String> {
         let known = match &report.agreement {
             Some(agreement) => agreement.servers.clone(),

@@ -1,4 +1,5 @@
-//! Determines the active arbiters from the nodes' agreement and maps them to links, producing a [`Quorum`](super::guard::Quorum).
+//! Determines the active arbiters from the nodes' agreement and maps them to links, producing a
+//! [`Quorum`](super::guard::Quorum).
 
 mod agreeing;
 mod consensus;

@@ -1,10 +1,12 @@
-//! Detects ring members that run the C daemon, when none of our servers is available to report them.
+//! Detects ring members that run the C daemon, when none of our servers is available to report
+//! them.
 //!
-//! Our daemon joins the process group before its first poll, and votequorum reports a device as alive for `timeout` after each poll. A
-//! device must therefore belong to another program if it is alive in two queries more than `timeout` apart without ever joining the group.
+//! Our daemon joins the process group before its first poll, and votequorum reports a device as
+//! alive for `timeout` after each poll. A device must therefore belong to another program if it is
+//! alive in two queries more than `timeout` apart without ever joining the group.
 //!
-//! While the token is lost, this node learns neither of expired devices nor of new group members. Before each query, it therefore sends an
-//! announcement and waits for corosync to deliver it.
+//! While the token is lost, this node learns neither of expired devices nor of new group members.
+//! Before each query, it therefore sends an announcement and waits for corosync to deliver it.
 
 use crate::base::{Millis, NodeId, vote_times};
 use crate::client::call::context::Turn;
@@ -18,14 +20,17 @@ pub(super) struct Outsiders {
     nodes: BTreeSet<NodeId>,
     /// Nodes whose device was alive in the last query.
     alive: BTreeSet<NodeId>,
-    /// Number of this node's latest announcement when a query of votequorum became due. The query waits until corosync delivers a later announcement.
+    /// Number of this node's latest announcement when a query of votequorum became due. The query
+    /// waits until corosync delivers a later announcement.
     due_after: Option<u64>,
 }
 
 impl Outsiders {
-    /// Sets the nodes to watch, and restarts the detection if the set has changed. `announced` is the number of this node's last announcement.
+    /// Sets the nodes to watch, and restarts the detection if the set has changed. `announced` is
+    /// the number of this node's last announcement.
     ///
-    /// Returns `true` if it is time to query votequorum. The caller must then send a new announcement, whose delivery triggers the query.
+    /// Returns `true` if it is time to query votequorum. The caller must then send a new
+    /// announcement, whose delivery triggers the query.
     pub(super) fn watch(
         &mut self,
         nodes: BTreeSet<NodeId>,
@@ -50,7 +55,8 @@ impl Outsiders {
         is_due
     }
 
-    /// Handles the delivery of this node's own announcement. `heartbeat` is the longest heartbeat in the cluster.
+    /// Handles the delivery of this node's own announcement. `heartbeat` is the longest heartbeat
+    /// in the cluster.
     pub(super) fn on_delivery(&mut self, number: u64, heartbeat: Millis, turn: &mut Turn<'_>) {
         if self.due_after.take_if(|last| number > *last).is_some() {
             let timeout = vote_times::killed(heartbeat).max(turn.local.config.timeout);
@@ -60,9 +66,11 @@ impl Outsiders {
         }
     }
 
-    /// Records which devices votequorum reports as alive, and returns the nodes that must be running a different qdevice program.
+    /// Records which devices votequorum reports as alive, and returns the nodes that must be
+    /// running a different qdevice program.
     ///
-    /// Our daemon would have joined the process group. A watched node is therefore returned if its device is alive in two consecutive queries.
+    /// Our daemon would have joined the process group. A watched node is therefore returned if its
+    /// device is alive in two consecutive queries.
     pub(super) fn on_alive(&mut self, alive: &BTreeSet<NodeId>) -> BTreeSet<NodeId> {
         let alive_twice = &self.alive & alive;
         self.alive = &self.nodes & alive;

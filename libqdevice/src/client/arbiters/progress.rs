@@ -1,4 +1,5 @@
-//! Status of the agreement for administrators: the active arbiters, and the nodes that are holding up a change.
+//! Status of the agreement for administrators: the active arbiters, and the nodes that are holding
+//! up a change.
 
 use super::consensus::Consensus;
 use crate::report::{AgreementReport, AwaitedFor, AwaitedNode};
@@ -17,7 +18,8 @@ impl Consensus {
         })
     }
 
-    /// Returns the nodes that are not ready to switch to this node's configured arbiters, each with the reason.
+    /// Returns the nodes that are not ready to switch to this node's configured arbiters, each with
+    /// the reason.
     fn awaited(&self) -> Vec<AwaitedNode> {
         if self.own().counts_wanted() {
             return Vec::new();
@@ -33,8 +35,8 @@ impl Consensus {
     }
 }
 
-/// Returns the reason why another node is not ready to use this node's configured arbiters. `peer` is the other node's announcement, if one has
-/// arrived.
+/// Returns the reason why another node is not ready to use this node's configured arbiters. `peer`
+/// is the other node's announcement, if one has arrived.
 pub(super) fn awaited_for(own: &Announcement, peer: Option<&Announcement>) -> Option<AwaitedFor> {
     match peer {
         None => Some(AwaitedFor::Connection),

@@ -1,6 +1,7 @@
 //! Releases a node's grants if it has too few for a majority, so that the servers can decide again.
 //!
-//! Without this, servers that have chosen different partitions could remain deadlocked indefinitely.
+//! Without this, servers that have chosen different partitions could remain deadlocked
+//! indefinitely.
 
 use super::servers::Servers;
 use crate::base::{Millis, Quorate, SplitMix64, Time};
@@ -10,15 +11,17 @@ use crate::client::guard::Quorum;
 
 /// Schedule for releasing a node's grants when it has too few for a majority.
 ///
-/// The release times are derived from the ring id and from the time of the last grant. The nodes of one partition share these values and
-/// therefore release their grants together, while other partitions do so at different times.
+/// The release times are derived from the ring id and from the time of the last grant. The nodes of
+/// one partition share these values and therefore release their grants together, while other
+/// partitions do so at different times.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
 pub(in crate::client) struct ReturnPlan {
     /// Start of the schedule, which is reset by each new ring or grant.
     since: Time,
     /// Servers that were voting for this node when the release was last scheduled.
     backing: Vec<usize>,
-    /// Servers from which the node has disconnected after releasing their grants. The node reconnects once a majority of all servers is reachable.
+    /// Servers from which the node has disconnected after releasing their grants. The node
+    /// reconnects once a majority of all servers is reachable.
     waiting: Vec<usize>,
 }
 
@@ -31,11 +34,11 @@ impl ReturnPlan {
 
     /// Restarts the schedule for releasing grants when a server grants its vote.
     ///
-    /// All nodes of the partition receive the vote at the same time. This keeps their schedules aligned, even if a restarted daemon does not
-    /// know when the ring began.
+    /// All nodes of the partition receive the vote at the same time. This keeps their schedules
+    /// aligned, even if a restarted daemon does not know when the ring began.
     ///
-    /// The schedule is not restarted if a release is almost due. In that case another member has just released its grant, and the server is
-    /// merely repeating its vote in response.
+    /// The schedule is not restarted if a release is almost due. In that case another member has
+    /// just released its grant, and the server is merely repeating its vote in response.
     pub(in crate::client) fn on_vote(&mut self, turn: &mut Turn<'_>) {
         if !turn
             .timers
@@ -45,7 +48,8 @@ impl ReturnPlan {
         }
     }
 
-    /// Schedules the release of the node's grants if the node cannot use them, unless a release is already scheduled.
+    /// Schedules the release of the node's grants if the node cannot use them, unless a release is
+    /// already scheduled.
     pub(in crate::client) fn update(
         &mut self,
         quorum: &Quorum,
@@ -71,7 +75,8 @@ impl ReturnPlan {
             .filter(|server| turn.is_backed_by(*server) && quorum.counts(&[*server]))
             .collect();
         let is_planned = turn.timers.is_running(Timer::ReturnVotes);
-        // A server has withdrawn its vote, perhaps because another node of the partition has released its grant.
+        // A server has withdrawn its vote, perhaps because another node of the partition has
+        // released its grant.
         if is_planned && !self.backing.iter().all(|server| backing.contains(server)) {
             return turn.timers.set(Timer::ReturnVotes, now.after(Millis(1)));
         }
@@ -79,7 +84,8 @@ impl ReturnPlan {
         if is_planned || self.backing.is_empty() {
             return;
         }
-        // Wait longer if servers are unreachable, so that one that is merely restarting has time to come back.
+        // Wait longer if servers are unreachable, so that one that is merely restarting has time to
+        // come back.
         let reaches_majority = quorum.suffice(|server| servers[server].is_running());
         let interval = if reaches_majority {
             SHORT_INTERVAL
@@ -97,8 +103,9 @@ impl ReturnPlan {
 
     /// Releases all grants and disconnects from their servers, if the scheduled release is due.
     ///
-    /// The node then stays disconnected until a majority of the servers is reachable, but for at most ten minutes. If `is_settled` is false,
-    /// the node always reconnects promptly, because the nodes need the servers' relays to complete their agreement.
+    /// The node then stays disconnected until a majority of the servers is reachable, but for at
+    /// most ten minutes. If `is_settled` is false, the node always reconnects promptly, because the
+    /// nodes need the servers' relays to complete their agreement.
     pub(in crate::client) fn on_timeout(
         &mut self,
         is_settled: bool,
@@ -123,9 +130,11 @@ impl ReturnPlan {
     }
 }
 
-/// Allowance for clock drift and latency between the nodes of a partition, which are meant to release their grants at the same time.
+/// Allowance for clock drift and latency between the nodes of a partition, which are meant to
+/// release their grants at the same time.
 const TOLERANCE: Millis = Millis(1_500);
-/// Minimum interval between two releases of a node's grants, in milliseconds. The actual interval is random, and up to twice as long.
+/// Minimum interval between two releases of a node's grants, in milliseconds. The actual interval
+/// is random, and up to twice as long.
 const SHORT_INTERVAL: u32 = 10_000;
 /// Replaces [`SHORT_INTERVAL`] while the node cannot reach a majority of the servers.
 const LONG_INTERVAL: u32 = 40_000;

@@ -1,7 +1,8 @@
 //! Manages a node's links, and maps each arbiter to the link that reaches it.
 //!
-//! A server accepts only one connection per node. When an arbiter is renamed, the node may therefore be connected under the old name while
-//! the agreement contains the new one, or vice versa. The link without the connection is called an alias.
+//! A server accepts only one connection per node. When an arbiter is renamed, the node may
+//! therefore be connected under the old name while the agreement contains the new one, or vice
+//! versa. The link without the connection is called an alias.
 
 use crate::base::{Millis, ServerIdentity, Time, Vote};
 use crate::client::call::context::Turn;
@@ -81,7 +82,8 @@ impl Servers {
         }
     }
 
-    /// Returns `Some(true)` if the daemon is exiting successfully, `Some(false)` if it is exiting with an error, and `None` if it keeps running.
+    /// Returns `Some(true)` if the daemon is exiting successfully, `Some(false)` if it is exiting
+    /// with an error, and `None` if it keeps running.
     pub(in crate::client) fn end(&self) -> Option<bool> {
         self.links[0].end()
     }
@@ -107,8 +109,8 @@ impl Servers {
         (0..self.configured).map(|server| self.aliases.get(&server).copied().unwrap_or(server))
     }
 
-    /// Returns the random numbers that identify the processes of the configured servers. Returns `None` unless every configured server has been
-    /// connected for at least `age`.
+    /// Returns the random numbers that identify the processes of the configured servers. Returns
+    /// `None` unless every configured server has been connected for at least `age`.
     pub(super) fn runs(&self, age: Millis, now: Time) -> Option<BTreeSet<u64>> {
         self.links_to_wanted()
             .map(|server| {
@@ -119,8 +121,9 @@ impl Servers {
             .collect()
     }
 
-    /// Returns the random number that identifies each server process, keyed by host name. Only connected servers from corosync.conf are
-    /// included. C servers are omitted, because they send no such number.
+    /// Returns the random number that identifies each server process, keyed by host name. Only
+    /// connected servers from corosync.conf are included. C servers are omitted, because they send
+    /// no such number.
     pub(super) fn processes(&self) -> BTreeMap<String, u64> {
         self.iter()
             .zip(self.links_to_wanted())
@@ -131,8 +134,8 @@ impl Servers {
             .collect()
     }
 
-    /// Whether the node is connected to every configured server that is running. Once a majority has been connected for [`CONNECT_TIME`], the
-    /// remaining servers are assumed to be down.
+    /// Whether the node is connected to every configured server that is running. Once a majority
+    /// has been connected for [`CONNECT_TIME`], the remaining servers are assumed to be down.
     pub(super) fn has_reached_all_running(&self, now: Time) -> bool {
         let since: Vec<Time> = self
             .links_to_wanted()
@@ -142,13 +145,15 @@ impl Servers {
         since.len() == self.configured || lasting.count() * 2 > self.configured
     }
 
-    /// Returns `(alias, connected)` pairs of host names. Both names lead to the same server, and the node is connected under the second name.
+    /// Returns `(alias, connected)` pairs of host names. Both names lead to the same server, and
+    /// the node is connected under the second name.
     pub(in crate::client) fn other_names(&self) -> impl Iterator<Item = (&str, &str)> {
         let pairs = self.aliases.iter();
         pairs.map(|(other, connected)| (self[*other].host(), self[*connected].host()))
     }
 
-    /// Builds a [`Quorum`] from these sets of arbiters. A `None` entry represents the servers in corosync.conf.
+    /// Builds a [`Quorum`] from these sets of arbiters. A `None` entry represents the servers in
+    /// corosync.conf.
     pub(in crate::client) fn quorum<'a>(
         &self,
         sets: impl IntoIterator<Item = Option<&'a BTreeSet<Arbiter>>>,
@@ -168,7 +173,8 @@ impl Servers {
         Quorum::new(sets.collect(), other_names.collect())
     }
 
-    /// Returns the link that provides the vote of `arbiter`. Returns `None` if the server on that link does not have the arbiter's identity.
+    /// Returns the link that provides the vote of `arbiter`. Returns `None` if the server on that
+    /// link does not have the arbiter's identity.
     fn link_to(&self, arbiter: &Arbiter, set: &BTreeSet<Arbiter>, guard: &Guard) -> Option<usize> {
         let named = self.named(&arbiter.host)?;
         if self.first_name_of(named, set) != Some(arbiter) {
@@ -180,8 +186,8 @@ impl Servers {
         is_agreed_server.then_some(server)
     }
 
-    /// Returns the link for a host name, ignoring case and a trailing dot. If corosync.conf lists the name in two spellings, the exact match is
-    /// preferred.
+    /// Returns the link for a host name, ignoring case and a trailing dot. If corosync.conf lists
+    /// the name in two spellings, the exact match is preferred.
     fn named(&self, host: &str) -> Option<usize> {
         let exact = self.iter().position(|link| link.host() == host);
         exact.or_else(|| self.iter().position(|link| is_same_host(link.host(), host)))
@@ -193,8 +199,8 @@ impl Servers {
             .find(|arbiter| self.named(&arbiter.host) == Some(server))
     }
 
-    /// Resolves the alias `named` to the link that is connected to the same server. Returns `None` if `named` is not an alias, or must not use
-    /// the connected link's vote.
+    /// Resolves the alias `named` to the link that is connected to the same server. Returns `None`
+    /// if `named` is not an alias, or must not use the connected link's vote.
     fn resolve_alias(&self, named: usize, set: &BTreeSet<Arbiter>) -> Option<usize> {
         let other = *self.aliases.get(&named)?;
         if self.first_name_of(other, set).is_some() {
@@ -209,14 +215,16 @@ impl Servers {
             return None;
         }
         if self[named].vote() == Vote::Ack && self[other].vote() != Vote::Ack {
-            // Keep using the vote that was granted under this name until the server makes a new decision.
+            // Keep using the vote that was granted under this name until the server makes a new
+            // decision.
             return None;
         }
         Some(other)
     }
 
-    /// Handles the reply to INIT. If the server rejects the node as a duplicate, the node may already be connected to that server under another
-    /// host name. In that case, one of the two links becomes an alias.
+    /// Handles the reply to INIT. If the server rejects the node as a duplicate, the node may
+    /// already be connected to that server under another host name. In that case, one of the two
+    /// links becomes an alias.
     pub(in crate::client) fn on_init_reply(
         &mut self,
         duplicate_at: Option<u64>,
@@ -233,7 +241,8 @@ impl Servers {
                 self.aliases.insert(server, other);
             }
         }
-        // A server that supports the relay sends its identity in the next message. For any other, use its certificate.
+        // A server that supports the relay sends its identity in the next message. For any other,
+        // use its certificate.
         match self[server].session().map(Session::server) {
             Some(features) if !features.relay && turn.local.agreed.is_some() => {
                 self.identify(features.certified, turn);
@@ -244,7 +253,8 @@ impl Servers {
 
     /// Records the identity of the server on the link `turn.server`.
     ///
-    /// If the identity has changed, the link's aliases may no longer lead to the same server, so they open their own connections again.
+    /// If the identity has changed, the link's aliases may no longer lead to the same server, so
+    /// they open their own connections again.
     pub(super) fn identify(&mut self, identity: ServerIdentity, turn: &mut Turn<'_>) {
         let server = turn.server;
         if turn.grant().identity() != identity {
@@ -261,7 +271,8 @@ impl Servers {
 
     /// Moves a server's connection from the link `old` to the link `turn.server`.
     ///
-    /// The host name of `old` is no longer in corosync.conf and may stop working at any time, so the connection is moved early.
+    /// The host name of `old` is no longer in corosync.conf and may stop working at any time, so
+    /// the connection is moved early.
     fn move_to_configured_name(&mut self, old: usize, run: u64, turn: &mut Turn<'_>) {
         let new = turn.server;
         // The links of corosync.conf come first.
@@ -287,10 +298,12 @@ impl Servers {
         })
     }
 
-    /// Keeps each alias from connecting while another link, the primary, is connected to the same server.
+    /// Keeps each alias from connecting while another link, the primary, is connected to the same
+    /// server.
     ///
-    /// If the primary disconnects but keeps its vote or is already reconnecting, the alias waits briefly so that the primary can connect first.
-    /// If the primary can keep its vote without a lease, the alias does not connect at all, because a handshake on the alias would invalidate
+    /// If the primary disconnects but keeps its vote or is already reconnecting, the alias waits
+    /// briefly so that the primary can connect first. If the primary can keep its vote without a
+    /// lease, the alias does not connect at all, because a handshake on the alias would invalidate
     /// that vote.
     pub(in crate::client) fn suspend_aliases(&mut self, turn: &Turn<'_>) {
         self.aliases.retain(|&server, other| {
@@ -310,7 +323,8 @@ impl Servers {
         });
     }
 
-    /// Connects to all servers in the agreement, and disconnects from those that are in neither the agreement nor corosync.conf.
+    /// Connects to all servers in the agreement, and disconnects from those that are in neither the
+    /// agreement nor corosync.conf.
     pub(super) fn follow(&mut self, agreement: &Agreement, turn: &mut Turn<'_>) {
         for host in agreement.hosts().collect::<BTreeSet<_>>() {
             let known = self.named(host);

@@ -1,7 +1,9 @@
-//! The takeover, which activates the arbiters in corosync.conf without the consent of the absent nodes.
+//! The takeover, which activates the arbiters in corosync.conf without the consent of the absent
+//! nodes.
 //!
-//! An administrator has confirmed that those nodes are not serving. However, they may have renewed their leases just before the command,
-//! even if this node lost the old arbiters long ago, so the takeover first waits for the longest possible lease.
+//! An administrator has confirmed that those nodes are not serving. However, they may have renewed
+//! their leases just before the command, even if this node lost the old arbiters long ago, so the
+//! takeover first waits for the longest possible lease.
 
 use super::agreeing::Agreeing;
 use super::servers::Servers;
@@ -17,13 +19,14 @@ pub(in crate::client) struct TakeOver(Option<Target>);
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 enum Target {
     Agreement,
-    /// A takeover in a cluster without an agreement, which replaces the stored server ids. Each entry contains the index of a link and the
-    /// identity of its new server.
+    /// A takeover in a cluster without an agreement, which replaces the stored server ids. Each
+    /// entry contains the index of a link and the identity of its new server.
     Links(Vec<(usize, ServerIdentity)>),
 }
 
 impl TakeOver {
-    /// Schedules a takeover that replaces the agreement, unless a majority of the agreed arbiters is still reachable.
+    /// Schedules a takeover that replaces the agreement, unless a majority of the agreed arbiters
+    /// is still reachable.
     pub(in crate::client) fn schedule_for_agreement(
         &mut self,
         agreeing: &mut Agreeing,
@@ -37,7 +40,8 @@ impl TakeOver {
         agreeing.stop_yielding();
     }
 
-    /// Schedules a takeover for the connected servers that have replaced this node's previous server, and are withholding the vote for that reason.
+    /// Schedules a takeover for the connected servers that have replaced this node's previous
+    /// server, and are withholding the vote for that reason.
     pub(in crate::client) fn schedule_for_links(&mut self, servers: &Servers, turn: &mut Turn<'_>) {
         let links: Vec<_> = servers
             .iter()
@@ -69,7 +73,8 @@ impl TakeOver {
         }
     }
 
-    /// Completes the takeover when its wait is over, or cancels it if the agreed arbiters are reachable again.
+    /// Completes the takeover when its wait is over, or cancels it if the agreed arbiters are
+    /// reachable again.
     pub(in crate::client) fn update(
         &mut self,
         servers: &mut Servers,

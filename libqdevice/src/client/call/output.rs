@@ -7,10 +7,12 @@ use crate::client::guard::{Permit, Settlement};
 /// Actions for the daemon to perform, each with the index of its server.
 pub(in crate::client) type Actions = Vec<(usize, Action)>;
 
-/// The actions that result from one event. The daemon receives the actions in the order in which the fields are declared.
+/// The actions that result from one event. The daemon receives the actions in the order in which
+/// the fields are declared.
 #[derive(Debug, Default)]
 pub(in crate::client) struct Output {
-    /// The poll of votequorum. It is performed first, because the node must withdraw its vote before reporting the withdrawal to a server.
+    /// The poll of votequorum. It is performed first, because the node must withdraw its vote
+    /// before reporting the withdrawal to a server.
     poll: Option<Permit>,
     steps: Actions,
     /// Length of `steps` when the guard decided on the poll.
@@ -21,7 +23,8 @@ pub(in crate::client) struct Output {
 }
 
 impl Output {
-    /// Adds an action requested by the policy. Actions that require a permit from the guard are discarded.
+    /// Adds an action requested by the policy. Actions that require a permit from the guard are
+    /// discarded.
     pub(in crate::client) fn add(&mut self, server: usize, action: Action) {
         if Permit::is_needed_for(&action) {
             debug_assert!(false, "the policy has no permit for {action:?}");

@@ -1,6 +1,7 @@
 //! The timers of the node's policy.
 //!
-//! The guard derives its deadlines from its leases, so no policy can stop them. A connection has the deadline of its phase.
+//! The guard derives its deadlines from its leases, so no policy can stop them. A connection has
+//! the deadline of its phase.
 
 use crate::base::Time;
 

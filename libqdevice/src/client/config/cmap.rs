@@ -71,7 +71,8 @@ impl CmapSnapshot {
         self.keys.get(key)
     }
 
-    /// Returns all entries whose key starts with `prefix`. The entries are sorted bytewise by key, as they are by libcmap's iterator.
+    /// Returns all entries whose key starts with `prefix`. The entries are sorted bytewise by key,
+    /// as they are by libcmap's iterator.
     pub fn starting_with<'a>(
         &'a self,
         prefix: &'a str,

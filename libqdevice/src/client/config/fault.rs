@@ -1,9 +1,11 @@
 use super::CmapSnapshot;
 use crate::base::Millis;
 
-/// Reason why the configuration in cmap is invalid. The `Display` implementation produces the log message.
+/// Reason why the configuration in cmap is invalid. The `Display` implementation produces the log
+/// message.
 ///
-/// Errors that also exist in the C program use the same wording. [C: qdevice-instance.c, qdevice-net-instance.c, qdevice-cmap.c]
+/// Errors that also exist in the C program use the same wording. [C: qdevice-instance.c,
+/// qdevice-net-instance.c, qdevice-cmap.c]
 #[derive(Debug, Clone, PartialEq, Eq, Hash, thiserror::Error)]
 pub enum ConfigFault {
     #[error(
@@ -74,8 +76,8 @@ pub enum ConfigFault {
 }
 
 impl ConfigFault {
-    /// Adds a hint to the error if the invalid value contains a `#`. corosync only recognises comments on lines of their own, so a trailing
-    /// comment becomes part of the value.
+    /// Adds a hint to the error if the invalid value contains a `#`. corosync only recognises
+    /// comments on lines of their own, so a trailing comment becomes part of the value.
     pub(super) fn with_comment(self, cmap: &CmapSnapshot) -> Self {
         let key = match &self {
             Self::NotValid(key) => (*key).to_owned(),

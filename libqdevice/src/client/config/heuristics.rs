@@ -87,8 +87,8 @@ impl PollTimeouts {
     }
 }
 
-/// Reads a duration in milliseconds from the string key `quorum.device.<name>`, and checks that it is between `min` and `max`. If the key is
-/// missing, returns `default` without checking it.
+/// Reads a duration in milliseconds from the string key `quorum.device.<name>`, and checks that it
+/// is between `min` and `max`. If the key is missing, returns `default` without checking it.
 fn millis(
     cmap: &CmapSnapshot,
     name: &'static str,

@@ -2,8 +2,8 @@ use super::CmapSnapshot;
 use crate::client::diagnostics::notice::Notice;
 use crate::settings::bool_word;
 
-/// Returns whether corosync.conf enables debug messages, together with a notice for each invalid value.
-/// [C: qdevice-log.c, `qdevice_log_configure`]
+/// Returns whether corosync.conf enables debug messages, together with a notice for each invalid
+/// value. [C: qdevice-log.c, `qdevice_log_configure`]
 ///
 /// `-d` on the command line takes precedence.
 pub fn debug_enabled(cmap: &CmapSnapshot) -> (bool, Vec<Notice>) {

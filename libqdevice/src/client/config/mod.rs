@@ -33,16 +33,18 @@ use heuristics::in_range;
 use node_list::{configured_nodes, node_votes};
 use std::collections::BTreeMap;
 
-/// Validated configuration of the client, from corosync.conf and the option `-S`. [C: qdevice-net-instance.c,
-/// qdevice-instance.c]
+/// Validated configuration of the client, from corosync.conf and the option `-S`. [C:
+/// qdevice-net-instance.c, qdevice-instance.c]
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct ClientConfig {
     pub node: NodeId,
     /// How long votequorum keeps a vote without a poll: `quorum.device.timeout`.
     pub timeout: Millis,
-    /// How long votequorum keeps a vote without a poll while a ring is forming (`quorum.device.sync_timeout`).
+    /// How long votequorum keeps a vote without a poll while a ring is forming
+    /// (`quorum.device.sync_timeout`).
     pub sync_timeout: Millis,
-    /// Time that corosync needs to start a new ring after losing the token. This is the sum of `totem.token` and `totem.consensus`.
+    /// Time that corosync needs to start a new ring after losing the token. This is the sum of
+    /// `totem.token` and `totem.consensus`.
     pub ring_time: Millis,
     /// Whether `totem.transport` is knet, which disables a link that works in only one direction.
     pub has_knet: bool,
@@ -62,8 +64,8 @@ pub struct ClientConfig {
     pub cluster_name: ClusterName,
     /// Part of the decision algorithm that runs on the node.
     pub strategy: Strategy,
-    /// The configured value of `quorum.wait_for_all`, which only takes effect when corosync starts. See [`RunningVotes`](super::RunningVotes)
-    /// for the value in effect.
+    /// The configured value of `quorum.wait_for_all`, which only takes effect when corosync starts.
+    /// See [`RunningVotes`](super::RunningVotes) for the value in effect.
     pub wait_for_all: WaitForAll,
     pub tie_breaker: TieBreaker,
     pub keep_active_partition: KeepActivePartition,
@@ -79,7 +81,8 @@ pub struct ClientConfig {
     pub short_heartbeat: Option<Millis>,
     /// Interval between polls of votequorum.
     pub cast_interval: Millis,
-    /// Request size that a server must support, in bytes. The node rejects a server that announces a lower limit.
+    /// Request size that a server must support, in bytes. The node rejects a server that announces
+    /// a lower limit.
     pub min_request_size: u64,
     /// Maximum size of a reply, in bytes. The node rejects a server that announces a higher limit.
     pub max_reply_size: u64,
@@ -117,7 +120,8 @@ pub struct ClusterConfig {
     pub ring_time: Millis,
     /// Heartbeat interval derived from `timeouts`.
     pub heartbeat: Millis,
-    /// Heartbeat interval to use while the cluster is quorate without the device. It is ignored unless it is shorter than `heartbeat`.
+    /// Heartbeat interval to use while the cluster is quorate without the device. It is ignored
+    /// unless it is shorter than `heartbeat`.
     pub short_heartbeat: Option<Millis>,
     /// Heuristics settings, or the reason why they are invalid.
     pub heuristics: Result<HeuristicsPlan, ConfigFault>,
@@ -136,7 +140,8 @@ pub enum AddressFamily {
 }
 
 impl ClientConfig {
-    /// Reads the configuration from cmap. The keys are checked in the same order as in the C program, so that both programs report the same error.
+    /// Reads the configuration from cmap. The keys are checked in the same order as in the C
+    /// program, so that both programs report the same error.
     pub fn from_cmap(cmap: &CmapSnapshot, settings: &QdeviceSettings) -> Result<Self, ConfigFault> {
         Self::read(cmap, settings).map_err(|fault| fault.with_comment(cmap))
     }
@@ -207,8 +212,9 @@ impl ClientConfig {
 impl ClientConfig {
     /// Applies a reload of corosync.conf, and returns the notices to log.
     ///
-    /// If the new timeouts or heuristics are invalid, the previous settings stay in effect. The C program instead exits without withdrawing its vote.
-    /// [C: votequorum.c, `votequorum_refresh_config`; the C qdevice keeps its old interval]
+    /// If the new timeouts or heuristics are invalid, the previous settings stay in effect. The C
+    /// program instead exits without withdrawing its vote. [C: votequorum.c,
+    /// `votequorum_refresh_config`; the C qdevice keeps its old interval]
     pub(super) fn reload(&mut self, new: ClusterConfig) -> Vec<Notice> {
         if !same_nodes(&self.nodes, &new.nodes) {
             self.nodes = new.nodes;
@@ -222,8 +228,9 @@ impl ClientConfig {
         // The new names are sent to the server on the next connection.
         self.names.update(&new.names);
         if let Ok(timeouts) = new.timeouts {
-            // With a longer timeout, votequorum keeps the vote of a killed process for longer. The heartbeat then grows too, so
-            // that the server waits longer. A shorter heartbeat needs a restart, as in C.
+            // With a longer timeout, votequorum keeps the vote of a killed process for longer. The
+            // heartbeat then grows too, so that the server waits longer. A shorter heartbeat needs
+            // a restart, as in C.
             self.heartbeat = self.heartbeat.max(new.heartbeat);
             self.short_heartbeat = new.short_heartbeat.filter(|short| *short < self.heartbeat);
             self.timeout = timeouts.normal;
@@ -271,7 +278,8 @@ pub fn server_names(hosts: &str) -> impl Iterator<Item = &str> {
     hosts.split(',').map(str::trim)
 }
 
-/// Returns the additional servers listed in `more_hosts`. A separate key is needed because pcs and crmsh expect a single name in `host`.
+/// Returns the additional servers listed in `more_hosts`. A separate key is needed because pcs and
+/// crmsh expect a single name in `host`.
 fn more_hosts(cmap: &CmapSnapshot) -> Option<String> {
     let more = cmap.text("quorum.device.net.more_hosts")?;
     (!more.is_empty()).then(|| more.into_owned())
@@ -291,7 +299,8 @@ fn checked_names(host: &str) -> Result<Vec<&str>, ConfigFault> {
 }
 
 impl ClusterConfig {
-    /// Reads the keys that a reload can change. Returns [`ConfigFault::NoModel`] if the device was removed.
+    /// Reads the keys that a reload can change. Returns [`ConfigFault::NoModel`] if the device was
+    /// removed.
     pub fn from_cmap(cmap: &CmapSnapshot, settings: &QdeviceSettings) -> Result<Self, ConfigFault> {
         if cmap.get(MODEL).is_none() {
             return Err(ConfigFault::NoModel);
@@ -301,7 +310,8 @@ impl ClusterConfig {
         let timeouts = poll_timeouts(cmap);
         let (normal, sync) = match &timeouts {
             Ok(valid) => (valid.normal, valid.sync),
-            // These placeholders are never used, because a reload with invalid timeouts keeps the old heartbeats.
+            // These placeholders are never used, because a reload with invalid timeouts keeps the
+            // old heartbeats.
             Err(_) => (Millis(0), Millis(0)),
         };
         Ok(Self {
@@ -337,7 +347,8 @@ fn heuristics(
     HeuristicsPlan::from_cmap(cmap, settings, poll_timeouts(cmap)?, notices)
 }
 
-/// Reads the poll timeouts. Rejects a `timeout` below [`MIN_TIMEOUT`], because the intervals derived from it would be rounded down to zero.
+/// Reads the poll timeouts. Rejects a `timeout` below [`MIN_TIMEOUT`], because the intervals
+/// derived from it would be rounded down to zero.
 fn poll_timeouts(cmap: &CmapSnapshot) -> Result<PollTimeouts, ConfigFault> {
     let normal = Millis(cmap.u32("quorum.device.timeout").unwrap_or(10_000));
     let sync = Millis(cmap.u32("quorum.device.sync_timeout").unwrap_or(30_000));
@@ -347,7 +358,8 @@ fn poll_timeouts(cmap: &CmapSnapshot) -> Result<PollTimeouts, ConfigFault> {
     Ok(PollTimeouts { normal, sync })
 }
 
-/// Derives the heartbeat from votequorum's `timeout`. Adds a notice if the heartbeat conflicts with the minimum or maximum in `settings`.
+/// Derives the heartbeat from votequorum's `timeout`. Adds a notice if the heartbeat conflicts with
+/// the minimum or maximum in `settings`.
 fn heartbeat(timeout: Millis, settings: &QdeviceSettings, notices: &mut Vec<Notice>) -> Millis {
     let min = settings.net_heartbeat_interval_min;
     let max = settings.net_heartbeat_interval_max;
@@ -365,11 +377,13 @@ fn heartbeat(timeout: Millis, settings: &QdeviceSettings, notices: &mut Vec<Noti
     used
 }
 
-/// Returns the shortened heartbeat to use while all nodes are in the ring, or `None` if shortening is disabled.
+/// Returns the shortened heartbeat to use while all nodes are in the ring, or `None` if shortening
+/// is disabled.
 ///
-/// The heartbeat must be short enough for the server to time out a dead node while votequorum is still waiting for the surviving node's poll.
-/// The default is the longest value that meets this requirement, in order to tolerate the same network outages as the C programs. A shorter
-/// value speeds up failover, but also lets briefer outages cause the loss of the vote.
+/// The heartbeat must be short enough for the server to time out a dead node while votequorum is
+/// still waiting for the surviving node's poll. The default is the longest value that meets this
+/// requirement, in order to tolerate the same network outages as the C programs. A shorter value
+/// speeds up failover, but also lets briefer outages cause the loss of the vote.
 fn short_heartbeat(
     cmap: &CmapSnapshot,
     timeouts: PollTimeouts,
@@ -401,7 +415,8 @@ fn expected_votes(cmap: &CmapSnapshot) -> Option<u32> {
     }
 }
 
-/// Reads `quorum.wait_for_all`. As in the C program, the option is only enabled if the key has type `u8` and is not zero.
+/// Reads `quorum.wait_for_all`. As in the C program, the option is only enabled if the key has type
+/// `u8` and is not zero.
 fn wait_for_all(cmap: &CmapSnapshot) -> WaitForAll {
     match cmap.u8("quorum.wait_for_all") {
         None | Some(0) => WaitForAll::No,
@@ -420,7 +435,8 @@ pub(super) mod tests {
     use crate::base::Algorithm;
     use crate::report::HeuristicsMode;
 
-    /// Returns the keys of node 1 in the two-node cluster `demo`, with these changes. `None` removes a key.
+    /// Returns the keys of node 1 in the two-node cluster `demo`, with these changes. `None`
+    /// removes a key.
     pub(in crate::client) fn cmap(changes: &[(&str, Option<CmapValue>)]) -> CmapSnapshot {
         let keys = [
             ("quorum.device.model", Some("net".into())),

@@ -77,10 +77,12 @@ pub(super) fn connect_timeout(
         .transpose()
 }
 
-/// Reads `force_ip_version`. The value must be `any`, `ipv4` or `ipv6` if `more_hosts` is set, and a number otherwise.
+/// Reads `force_ip_version`. The value must be `any`, `ipv4` or `ipv6` if `more_hosts` is set, and
+/// a number otherwise.
 ///
-/// Daemons that do not support `more_hosts` only accept a number, so this rule deliberately keeps them from starting. Such a daemon would use
-/// only the server in `host`, and could cast the vote while another partition has the votes of the other servers.
+/// Daemons that do not support `more_hosts` only accept a number, so this rule deliberately keeps
+/// them from starting. Such a daemon would use only the server in `host`, and could cast the vote
+/// while another partition has the votes of the other servers.
 pub(super) fn addresses(cmap: &CmapSnapshot) -> Result<AddressFamily, ConfigFault> {
     let text = cmap.text("quorum.device.net.force_ip_version");
     if more_hosts(cmap).is_some() {

@@ -7,8 +7,8 @@ use std::net::IpAddr;
 
 /// Reads the nodes from `nodelist.node.*`, in cmap's order and without duplicate ids.
 ///
-/// Nodes that have neither `ring0_addr` nor `name` are included. The C program skips such nodes, which makes the server miscalculate how many
-/// nodes are half of the cluster.
+/// Nodes that have neither `ring0_addr` nor `name` are included. The C program skips such nodes,
+/// which makes the server miscalculate how many nodes are half of the cluster.
 pub(super) fn configured_nodes(cmap: &CmapSnapshot) -> Result<NodeList, ConfigFault> {
     let mut nodes = NodeList::default();
     for position in positions(cmap) {
@@ -29,7 +29,8 @@ pub(super) fn configured_nodes(cmap: &CmapSnapshot) -> Result<NodeList, ConfigFa
     }
 }
 
-/// Reads each node's name from its `name` key. If the key is missing, `ring0_addr` is used instead, provided that it is a host name.
+/// Reads each node's name from its `name` key. If the key is missing, `ring0_addr` is used instead,
+/// provided that it is a host name.
 pub fn node_names(cmap: &CmapSnapshot) -> NodeNames {
     positions(cmap)
         .filter_map(|position| Some((node_id(cmap, position).ok()?, node_name(cmap, position)?)))
@@ -84,8 +85,8 @@ fn places(list: &NodeList) -> BTreeSet<(NodeId, u32)> {
 
 /// Returns the host names that the caller has to resolve.
 ///
-/// If a node has no `nodeid`, corosync derives the id from the first IPv4 address of the node's host name. The caller must look up that address
-/// and pass it to [`CmapSnapshot::resolve`].
+/// If a node has no `nodeid`, corosync derives the id from the first IPv4 address of the node's
+/// host name. The caller must look up that address and pass it to [`CmapSnapshot::resolve`].
 pub fn unresolved_names(cmap: &CmapSnapshot) -> BTreeSet<String> {
     positions(cmap)
         .filter(|position| cmap.get(&key(position, "nodeid")).is_none())

@@ -5,13 +5,15 @@ settings! {
     /// Advanced settings of the client: `corosync-qdevice -S name=value`.
     /// [C: qdevice-advanced-settings.c, qdevice-config.h, qnet-config.h]
     ///
-    /// Sizes are in bytes and include the message header. Settings are not checked against each other.
+    /// Sizes are in bytes and include the message header. Settings are not checked against each
+    /// other.
     pub struct QdeviceSettings {
         /// Lock file, which contains the process id.
         lock_file: String = "/var/run/corosync-qdevice/corosync-qdevice.pid".into();
         /// Socket that corosync-qdevice-tool connects to.
         local_socket_file: String = "/var/run/corosync-qdevice/corosync-qdevice.sock".into();
-        /// Umask for creating the local socket, in octal. If empty, the umask of the process is used.
+        /// Umask for creating the local socket, in octal. If empty, the umask of the process is
+        /// used.
         local_socket_umask: Option<Umask> = None;
         /// Group of the local socket, by name or number. If empty or -1, the default group is used.
         local_socket_gid: Option<Group> = None;
@@ -19,9 +21,9 @@ settings! {
         local_socket_backlog: u32 = 10, 1..=INT_MAX;
         /// Number of retries, one per second, while corosync is not ready.
         max_cs_try_again: u32 = 10, 1..=INT_MAX;
-        /// File that records the ids of the arbiters that have given this node the vote. An empty value disables the file,
-        /// in which case replacing the arbiter can cause split brain, as it can with the C version. Not available in the C
-        /// version.
+        /// File that records the ids of the arbiters that have given this node the vote. An empty
+        /// value disables the file, in which case replacing the arbiter can cause split brain, as
+        /// it can with the C version. Not available in the C version.
         server_file: String = "/var/lib/corosync/qdevice-servers.json".into();
         /// Name of the device in votequorum.
         votequorum_device_name: String = "Qdevice".into();
@@ -69,13 +71,16 @@ settings! {
         net_nss_client_cert_nickname: String = "Cluster Cert".into();
         /// Shortest heartbeat interval, in milliseconds.
         net_heartbeat_interval_min: Millis = Millis(1000), 1..=u32::MAX;
-        /// Longest heartbeat interval, in milliseconds. Ignored if it is too short for quorum.device.timeout.
+        /// Longest heartbeat interval, in milliseconds. Ignored if it is too short for
+        /// quorum.device.timeout.
         net_heartbeat_interval_max: Millis = Millis(120_000), 1..=u32::MAX;
-        /// Whether to use a short heartbeat interval while all nodes are in the cluster. Not available in the C version.
+        /// Whether to use a short heartbeat interval while all nodes are in the cluster. Not
+        /// available in the C version.
         net_adaptive_heartbeat: bool = true;
-        /// Length of the short heartbeat interval, in milliseconds. A lower value speeds up failover, but also means that
-        /// briefer outages can stop services. With auto, the interval is shortened only if corosync would otherwise not wait
-        /// long enough for the arbiter. Values between 0.7 and 0.8 times quorum.device.timeout are rounded down to 0.7 times
+        /// Length of the short heartbeat interval, in milliseconds. A lower value speeds up
+        /// failover, but also means that briefer outages can stop services. With auto, the interval
+        /// is shortened only if corosync would otherwise not wait long enough for the arbiter.
+        /// Values between 0.7 and 0.8 times quorum.device.timeout are rounded down to 0.7 times
         /// that timeout. Not available in the C version.
         net_adaptive_heartbeat_interval: Option<Millis> = None, 500..=u32::MAX;
         /// Shortest connect timeout that can be configured, in milliseconds.
@@ -84,13 +89,13 @@ settings! {
         net_max_connect_timeout: Millis = Millis(120_000), 1..=u32::MAX;
         /// Whether the test algorithm can be configured.
         net_test_algorithm_enabled: bool = false;
-        /// Whether votequorum prefers the partition with the device's vote: on, off, or as the model
-        /// requires.
+        /// Whether votequorum prefers the partition with the device's vote: on, off, or as the
+        /// model requires.
         master_wins: MasterWins = MasterWins::Model;
         /// Whether to publish the node on the system bus. Not available in the C version.
         dbus: bool = true;
-        /// Program, or directory of programs, to run for every event. An empty value disables hooks. Not available in the C
-        /// version.
+        /// Program, or directory of programs, to run for every event. An empty value disables
+        /// hooks. Not available in the C version.
         event_hook: String = "/etc/corosync/qdevice/hooks.d".into();
         /// User that hooks run as. Not available in the C version.
         event_hook_user: String = "nobody".into();

@@ -36,8 +36,8 @@ const KEY_PREFIXES: [&str; 4] = [MODEL, VOTES, "quorum.device.net.", "totem.clus
 const MODEL: &str = "quorum.device.model";
 const VOTES: &str = "quorum.device.votes";
 
-/// Whether the daemon must be restarted when `key` changes. A change of `quorum.device.votes` only requires a restart with ffsplit, because no
-/// other algorithm checks that key at startup.
+/// Whether the daemon must be restarted when `key` changes. A change of `quorum.device.votes` only
+/// requires a restart with ffsplit, because no other algorithm checks that key at startup.
 fn needs_restart(key: &str, algorithm: Algorithm) -> bool {
     key != VOTES || algorithm == Algorithm::FfSplit
 }

@@ -55,7 +55,8 @@ impl Notice {
                 (level, Facts { heuristics, ..none })
             }
             Self::ConnectFailed(fault) => (Level::Error, counted(fault.loss(), None)),
-            // Follows the line about the refusal, which is already rate-limited. As a repeat of that line it would be lost.
+            // Follows the line about the refusal, which is already rate-limited. As a repeat of
+            // that line it would be lost.
             Self::Hint(_) => {
                 let reason = Some(ServerLoss::Refused.word());
                 (Level::Error, Facts { reason, ..none })

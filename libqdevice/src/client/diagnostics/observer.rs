@@ -27,7 +27,8 @@ pub struct View<'a> {
 }
 
 impl View<'_> {
-    /// Whether texts must name the servers, because the vote of the node is not simply that of its only server.
+    /// Whether texts must name the servers, because the vote of the node is not simply that of its
+    /// only server.
     pub const fn names_servers(&self) -> bool {
         self.local.config.has_several_servers
     }
@@ -51,7 +52,8 @@ impl View<'_> {
         self.guard.polls().cast_at().is_some()
     }
 
-    /// Whether the node ends votequorum's wait for all nodes as soon as it has the vote, because this ring has served.
+    /// Whether the node ends votequorum's wait for all nodes as soon as it has the vote, because
+    /// this ring has served.
     pub const fn ends_wait_for_all(&self) -> bool {
         self.guard.proof().has_served()
     }
@@ -80,7 +82,8 @@ impl View<'_> {
             && !self.quorum.counts(&[server])
     }
 
-    /// Whether the vote may be cast if just these servers back it. `backs` gets the index of a server.
+    /// Whether the vote may be cast if just these servers back it. `backs` gets the index of a
+    /// server.
     pub fn suffice(&self, backs: impl Fn(usize) -> bool) -> bool {
         self.quorum.suffice(backs)
     }
@@ -90,7 +93,8 @@ impl View<'_> {
         self.suffice(|server| self.servers[server].is_running())
     }
 
-    /// Returns how many servers back the vote of this node, and how many count. The vote needs more than half.
+    /// Returns how many servers back the vote of this node, and how many count. The vote needs more
+    /// than half.
     pub fn backing(&self) -> (usize, usize) {
         self.quorum
             .tally(|server| self.guard.backs(server, self.local))
@@ -114,7 +118,8 @@ impl Observer {
         self.changes.iter()
     }
 
-    /// Returns the nodes that must have reached a copy of a server if they have the vote, and since when.
+    /// Returns the nodes that must have reached a copy of a server if they have the vote, and since
+    /// when.
     pub(in crate::client) const fn apart(&self) -> &BTreeMap<NodeId, Time> {
         &self.apart
     }
@@ -235,7 +240,8 @@ impl Observer {
             .collect();
     }
 
-    /// Returns a warning about reloaded keys that only take effect after a restart. Each change is logged once.
+    /// Returns a warning about reloaded keys that only take effect after a restart. Each change is
+    /// logged once.
     pub(in crate::client) fn restart_needed(
         &mut self,
         config: &ClientConfig,

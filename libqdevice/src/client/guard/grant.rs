@@ -1,7 +1,8 @@
 //! The node's record of the grant that one server has given it.
 //!
-//! **Invariant:** a grant is valid for one ring, and expires with the lease of the connection on which its ACK arrived. Only a [`Proof`]
-//! can extend it beyond that lease. A grant is never attributed to any server but the one that gave it.
+//! **Invariant:** a grant is valid for one ring, and expires with the lease of the connection on
+//! which its ACK arrived. Only a [`Proof`] can extend it beyond that lease. A grant is never
+//! attributed to any server but the one that gave it.
 
 use super::lease::Lease;
 use super::proof::Proof;
@@ -11,11 +12,13 @@ use crate::client::local::Local;
 /// Result of a successful handshake with a server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Greeting {
-    /// Server id from the reply to INIT. If the reply contains no id, the identity derived from the server's certificate is used instead.
+    /// Server id from the reply to INIT. If the reply contains no id, the identity derived from the
+    /// server's certificate is used instead.
     pub id: ServerIdentity,
     /// Random number that identifies the server process, if the server sent one.
     pub run: Option<u64>,
-    /// Whether the server supports leases. Such a server waits for a disconnected node's lease to expire. C servers do not support leases.
+    /// Whether the server supports leases. Such a server waits for a disconnected node's lease to
+    /// expire. C servers do not support leases.
     pub has_leases: bool,
     /// Ring that the node reported in INIT.
     pub ring: RingId,
@@ -25,14 +28,16 @@ pub struct Greeting {
     pub accepted_at: Time,
 }
 
-/// State of the grant from one server. The state outlives the connection, because the lease may still be valid after a disconnect.
+/// State of the grant from one server. The state outlives the connection, because the lease may
+/// still be valid after a disconnect.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Grant {
     /// [`Greeting::id`] of the last connection.
     id: ServerIdentity,
     /// Identity under which the server appears in the agreement on arbiters.
     ///
-    /// This is normally the same as `id`. The exception is a server that still uses a random id from before it had certificates.
+    /// This is normally the same as `id`. The exception is a server that still uses a random id
+    /// from before it had certificates.
     identity: ServerIdentity,
     /// [`Greeting::run`] of the last connection.
     run: Option<u64>,
@@ -49,23 +54,26 @@ pub struct Grant {
 struct Connection {
     lease: Lease,
     has_leases: bool,
-    /// Whether the node has sent its list of configured nodes. After a crash, the server needs this list to know which nodes may hold a grant.
+    /// Whether the node has sent its list of configured nodes. After a crash, the server needs this
+    /// list to know which nodes may hold a grant.
     has_nodes: bool,
     /// Ring that the node reported last, in INIT or in a membership report.
     reported: RingId,
-    /// Whether the server has answered a membership report on this connection. Before its first answer, the server may give the vote to another
-    /// partition without sending this node a NACK.
+    /// Whether the server has answered a membership report on this connection. Before its first
+    /// answer, the server may give the vote to another partition without sending this node a NACK.
     is_ring_known: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 enum State {
-    /// The server may give the vote to another partition at any time, without waiting for this node.
+    /// The server may give the vote to another partition at any time, without waiting for this
+    /// node.
     Released,
     /// The node holds no grant, but has not sent the server a release either.
     Undecided,
     Granted(RingId),
-    /// The node holds a grant, but must not use it to cast the vote until the server has made a new decision.
+    /// The node holds a grant, but must not use it to cast the vote until the server has made a new
+    /// decision.
     Paused(RingId),
 }
 
@@ -110,13 +118,14 @@ impl Grant {
         self.ring().is_some()
     }
 
-    /// Whether the node holds a grant, or is connected and could therefore receive one at any moment.
+    /// Whether the node holds a grant, or is connected and could therefore receive one at any
+    /// moment.
     pub(super) const fn may_be_held(&self) -> bool {
         self.is_held() || self.connection.is_some()
     }
 
-    /// Whether the server is withholding the vote from other partitions on behalf of this node. The server does so until the node confirms a
-    /// NACK or the node's lease expires.
+    /// Whether the server is withholding the vote from other partitions on behalf of this node. The
+    /// server does so until the node confirms a NACK or the node's lease expires.
     pub fn waits(&self) -> bool {
         let is_ring_known = self.connection.is_some_and(|open| open.is_ring_known);
         self.state != State::Released && (is_ring_known || self.earlier_lease().is_some())
@@ -176,26 +185,31 @@ impl Grant {
         self.state == State::Granted(local.membership.ring())
     }
 
-    /// Whether the link is closed, and its last connection was to the server process identified by `run`.
+    /// Whether the link is closed, and its last connection was to the server process identified by
+    /// `run`.
     pub(super) fn is_disconnected_from(&self, run: u64) -> bool {
         self.run == Some(run) && self.connection.is_none()
     }
 
     /// Whether the two grants may come from the same server.
     ///
-    /// An anonymous identity matches any other identity, because the same server can identify itself over TLS but be anonymous without TLS.
+    /// An anonymous identity matches any other identity, because the same server can identify
+    /// itself over TLS but be anonymous without TLS.
     pub(super) fn may_be_from(&self, other: &Self) -> bool {
         self.identity.may_be(other.identity)
             || [self.identity, other.identity].contains(&ServerIdentity::Anonymous)
     }
 
-    /// Whether this grant's lease was renewed by a request sent after the handshake of `other` completed.
+    /// Whether this grant's lease was renewed by a request sent after the handshake of `other`
+    /// completed.
     ///
-    /// A server accepts only one connection per node. Such a renewal therefore proves that the server is using this connection, and that a
-    /// message on the other connection cannot end this grant. An open socket would not prove the same, because the server may already have
-    /// closed its end.
+    /// A server accepts only one connection per node. Such a renewal therefore proves that the
+    /// server is using this connection, and that a message on the other connection cannot end this
+    /// grant. An open socket would not prove the same, because the server may already have closed
+    /// its end.
     ///
-    /// Always returns `false` for a grant kept from an earlier connection, because that connection may have led to a different server.
+    /// Always returns `false` for a grant kept from an earlier connection, because that connection
+    /// may have led to a different server.
     pub(super) fn was_renewed_after_handshake_of(&self, other: &Self) -> bool {
         !self.is_kept()
             && self
@@ -205,8 +219,9 @@ impl Grant {
 
     /// Returns the latest time at which the lease allows the node to cast the vote.
     ///
-    /// If the whole lease is shorter than votequorum's timeout, any vote would outlast the lease, so the result is a time in the past. As an
-    /// exception, such a short lease sets no limit if the partition is quorate without the vote, or if the connected server refuses a longer
+    /// If the whole lease is shorter than votequorum's timeout, any vote would outlast the lease,
+    /// so the result is a time in the past. As an exception, such a short lease sets no limit if
+    /// the partition is quorate without the vote, or if the connected server refuses a longer
     /// lease.
     pub(super) fn limit(&self, local: &Local) -> Option<Time> {
         let lease = self.lease()?;
@@ -236,7 +251,8 @@ impl Grant {
         if !self.id.may_be(greeting.id) {
             self.on_server_replaced(local);
         }
-        // A restarted server derives the expiry of a kept vote from the new heartbeat, so the node must not keep a longer lease.
+        // A restarted server derives the expiry of a kept vote from the new heartbeat, so the node
+        // must not keep a longer lease.
         let outlasts_greeting = self
             .earlier_lease()
             .is_some_and(|earlier| earlier.terms().0 > greeting.lease.terms().0);
@@ -263,7 +279,8 @@ impl Grant {
             self.on_server_replaced(local);
         }
         if self.id == self.identity {
-            // The id is derived from the certificates, so it changes when the server loads new ones.
+            // The id is derived from the certificates, so it changes when the server loads new
+            // ones.
             self.id = identity;
         }
         self.identity = identity;
@@ -271,8 +288,9 @@ impl Grant {
 
     /// Ends the lease of the earlier connection, because the link now leads to a different server.
     ///
-    /// If the nodes have agreed on their arbiters, the earlier grant may have come from a server outside that agreement. The grant is therefore
-    /// dropped, even if a [`Proof`] would keep it valid without a lease. If there is no agreement, any server with a configured host name is
+    /// If the nodes have agreed on their arbiters, the earlier grant may have come from a server
+    /// outside that agreement. The grant is therefore dropped, even if a [`Proof`] would keep it
+    /// valid without a lease. If there is no agreement, any server with a configured host name is
     /// acceptable.
     fn on_server_replaced(&mut self, local: &Local) {
         if let LeaseSource::Earlier(_) | LeaseSource::Ended = self.lease_source {
@@ -291,7 +309,8 @@ impl Grant {
 
     /// Records that the node is reporting `ring`.
     ///
-    /// Returns `None` if the report must not be sent yet, because the node is disconnected or has not sent its list of configured nodes.
+    /// Returns `None` if the report must not be sent yet, because the node is disconnected or has
+    /// not sent its list of configured nodes.
     pub(super) fn report_ring(&mut self, ring: RingId) -> Option<()> {
         self.connection
             .as_mut()
@@ -356,7 +375,8 @@ impl Grant {
         self.mark_released();
     }
 
-    /// Ends the grant if its lease has expired, unless `proof` allows the node to vote without a lease. Returns whether the grant was ended.
+    /// Ends the grant if its lease has expired, unless `proof` allows the node to vote without a
+    /// lease. Returns whether the grant was ended.
     pub(super) fn expire(&mut self, now: Time, local: &Local, proof: &Proof) -> bool {
         if self
             .connection_lease()

@@ -1,11 +1,13 @@
 //! The lease, which limits how long a node may keep the vote without a reply from the server.
 //!
-//! The server drops a node after 1.5 heartbeats without a message and may then give the vote to another partition, so the node must have
-//! withdrawn its vote by then. [C: qnetd-client-dpd-timer.c, `dpd_interval_coefficient`]
+//! The server drops a node after 1.5 heartbeats without a message and may then give the vote to
+//! another partition, so the node must have withdrawn its vote by then. [C:
+//! qnetd-client-dpd-timer.c, `dpd_interval_coefficient`]
 //!
-//! The node cannot know when the server received a request, only that it was later than the time of sending. It therefore measures the
-//! lease from the time at which it *sent* the last answered request. [`Lease::end`] returns the expiry, and [`Lease::limit`] ensures that
-//! votequorum drops the vote by then even if the daemon dies.
+//! The node cannot know when the server received a request, only that it was later than the time of
+//! sending. It therefore measures the lease from the time at which it *sent* the last answered
+//! request. [`Lease::end`] returns the expiry, and [`Lease::limit`] ensures that votequorum drops
+//! the vote by then even if the daemon dies.
 
 use crate::base::{Millis, Time, vote_times};
 
@@ -14,8 +16,8 @@ use crate::base::{Millis, Time, vote_times};
 pub struct Lease {
     /// Heartbeat that remains in effect if the server rejects the pending heartbeat change.
     confirmed: Millis,
-    /// Heartbeat from which the length of the lease is calculated. While a change is pending, this is the shortest value that the server may be
-    /// using.
+    /// Heartbeat from which the length of the lease is calculated. While a change is pending, this
+    /// is the shortest value that the server may be using.
     heartbeat: Millis,
     /// Send time of the last message that the server has answered.
     renewed_at: Time,
@@ -43,7 +45,8 @@ struct Change {
 impl Lease {
     /// Creates a lease after a server has accepted this node.
     ///
-    /// `heartbeat` is the value that the node announced to the server, and `renewed_at` is the time at which that message was sent.
+    /// `heartbeat` is the value that the node announced to the server, and `renewed_at` is the time
+    /// at which that message was sent.
     pub const fn new(heartbeat: Millis, renewed_at: Time) -> Self {
         Self {
             confirmed: heartbeat,
@@ -58,7 +61,8 @@ impl Lease {
         }
     }
 
-    /// Returns the heartbeat and the time of the last renewal. Passing them to [`Lease::new`] creates a lease with the same expiry.
+    /// Returns the heartbeat and the time of the last renewal. Passing them to [`Lease::new`]
+    /// creates a lease with the same expiry.
     pub const fn terms(&self) -> (Millis, Time) {
         (self.heartbeat, self.renewed_at)
     }
@@ -73,8 +77,8 @@ impl Lease {
 
     /// Returns the latest time at which the node may cast the vote.
     ///
-    /// votequorum keeps a vote for `timeout` after each poll, even if this process is killed. The result is therefore the lease's expiry minus
-    /// `timeout`.
+    /// votequorum keeps a vote for `timeout` after each poll, even if this process is killed. The
+    /// result is therefore the lease's expiry minus `timeout`.
     ///
     /// Returns `None` if the whole lease is shorter than `timeout`.
     pub fn limit(&self, timeout: Millis) -> Option<Time> {
@@ -84,8 +88,8 @@ impl Lease {
 
     /// Whether this is the longest lease that the node can expect to get.
     ///
-    /// That is the case if the heartbeat is already at least `usual`, or if the server has rejected a change to `usual`. Returns `false` while
-    /// a request for a longer heartbeat is pending.
+    /// That is the case if the heartbeat is already at least `usual`, or if the server has rejected
+    /// a change to `usual`. Returns `false` while a request for a longer heartbeat is pending.
     pub(super) fn is_longest(&self, usual: Millis) -> bool {
         let is_growing = self.announced() > self.heartbeat;
         !is_growing && (self.refused == Some(usual) || self.heartbeat >= usual)
@@ -99,7 +103,8 @@ impl Lease {
         self.echo_reply_at
     }
 
-    /// Returns when the next echo request is due, or `None` if the previous request is still unanswered.
+    /// Returns when the next echo request is due, or `None` if the previous request is still
+    /// unanswered.
     pub fn next_echo(&self) -> Option<Time> {
         if self.echo_sent.is_some() {
             return None;
@@ -107,7 +112,8 @@ impl Lease {
         Some(self.renewed_at.after(vote_times::echo(self.heartbeat)))
     }
 
-    /// Records a new echo request and returns its sequence number. Returns `None` if the previous request is still unanswered.
+    /// Records a new echo request and returns its sequence number. Returns `None` if the previous
+    /// request is still unanswered.
     pub(super) const fn start_echo(&mut self, now: Time) -> Option<u32> {
         if self.awaits_echo() {
             return None;
@@ -142,16 +148,19 @@ impl Lease {
 
     /// Whether the node may ask the server for a shorter heartbeat.
     ///
-    /// Returns `false` if a heartbeat change is still unanswered, or if the server has rejected an earlier change.
+    /// Returns `false` if a heartbeat change is still unanswered, or if the server has rejected an
+    /// earlier change.
     pub const fn may_shorten(&self) -> bool {
         self.change.is_none() && !self.has_refused
     }
 
     /// Records that the node has requested the new heartbeat `to` in message `seq`.
     ///
-    /// A shorter heartbeat takes effect immediately. A longer heartbeat only takes effect once the server has confirmed it.
+    /// A shorter heartbeat takes effect immediately. A longer heartbeat only takes effect once the
+    /// server has confirmed it.
     pub(super) fn announce(&mut self, to: Millis, seq: u32, now: Time) {
-        // The server may accept an earlier change that is still pending and then reject this one, so assume the shorter value.
+        // The server may accept an earlier change that is still pending and then reject this one,
+        // so assume the shorter value.
         self.confirmed = self.confirmed.min(self.announced());
         self.heartbeat = self.heartbeat.min(to);
         self.change = Some(Change { seq, to, sent: now });

@@ -1,22 +1,32 @@
-//! The node's guard, which is the only code that can poll votequorum or build a message on which the server's guard relies.
+//! The node's guard, which is the only code that can poll votequorum or build a message on which
+//! the server's guard relies.
 //!
-//! **Invariant:** while this node depends on the vote for its quorum, a majority of each set of arbiters is waiting for it. A server
-//! *waits* for a node by withholding the vote from other partitions until the node's lease expires or the node *releases* its grant, either
-//! by confirming a NACK or by saying goodbye. The guard maintains the invariant with four rules:
+//! **Invariant:** while this node depends on the vote for its quorum, a majority of each set of
+//! arbiters is waiting for it. A server *waits* for a node by withholding the vote from other
+//! partitions until the node's lease expires or the node *releases* its grant, either by confirming
+//! a NACK or by saying goodbye. The guard maintains the invariant with four rules:
 //!
-//! 1. The guard casts the vote only in the ring for which it was granted, and only if the leases will last until the vote times out in votequorum.
-//!    The vote therefore expires in time even if this process is killed.
-//! 2. The guard withdraws the vote as soon as too few grants remain, and again if a delayed corosync message restores the vote.
-//! 3. While a new ring is forming, the guard gives up the previous ring's quorum as soon as too few servers are waiting.
-//! 4. The guard releases a grant only after votequorum has accepted the withdrawal. If the node's quorum depended on that grant, the confirmation of
-//!    a NACK also waits for the quorum notification, except with a C server or if the ring [fails to form](Polls) in time. Two host names may lead
-//!    to the same server, so the guard also delays a release that could end another link's grant.
+//! 1. The guard casts the vote only in the ring for which it was granted, and only if the leases
+//!    will last until the vote times out in votequorum. The vote therefore expires in time even if
+//!    this process is killed.
+//! 2. The guard withdraws the vote as soon as too few grants remain, and again if a delayed
+//!    corosync message restores the vote.
+//! 3. While a new ring is forming, the guard gives up the previous ring's quorum as soon as too few
+//!    servers are waiting.
+//! 4. The guard releases a grant only after votequorum has accepted the withdrawal. If the node's
+//!    quorum depended on that grant, the confirmation of a NACK also waits for the quorum
+//!    notification, except with a C server or if the ring [fails to form](Polls) in time. Two host
+//!    names may lead to the same server, so the guard also delays a release that could end another
+//!    link's grant.
 //!
-//! A vote needs no lease if the node has a [`Proof`], or if an administrator has [forced](Guard::force) it.
+//! A vote needs no lease if the node has a [`Proof`], or if an administrator has
+//! [forced](Guard::force) it.
 //!
-//! The code that calls the guard is *policy*, which may drop any message from a server and [request](Wish) any poll at any time. The guard
-//! trusts the `node` module to report only real events, to pass on every corosync event, and to call [`Guard::settle`] with the active
-//! arbiters after every event and [deadline](Guard::next_deadline). See docs/design/safety.md for the whole argument.
+//! The code that calls the guard is *policy*, which may drop any message from a server and
+//! [request](Wish) any poll at any time. The guard trusts the `node` module to report only real
+//! events, to pass on every corosync event, and to call [`Guard::settle`] with the active arbiters
+//! after every event and [deadline](Guard::next_deadline). See docs/design/safety.md for the whole
+//! argument.
 
 mod grant;
 mod lease;
@@ -46,13 +56,15 @@ use crate::base::{Quorate, RingId, ServerIdentity, Time, Vote};
 use crate::wire::{Message, Plain, Relay};
 use outbox::{Outbox, is_confirmation};
 
-/// Decides whether this node may cast the vote. In all methods, `server` is the index of the link to a server.
+/// Decides whether this node may cast the vote. In all methods, `server` is the index of the link
+/// to a server.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
 pub struct Guard {
     grants: Vec<Grant>,
     polls: Polls,
     proof: Proof,
-    /// The ring in which an administrator has forced the vote, and the time at which the forced vote takes effect.
+    /// The ring in which an administrator has forced the vote, and the time at which the forced
+    /// vote takes effect.
     forced: Option<(RingId, Time)>,
     outbox: Outbox,
     /// Servers whose grants the node has started to release during the current event.
@@ -79,7 +91,8 @@ pub struct Settlement {
 
 /// Events from the servers.
 impl Guard {
-    /// Adds a link to a server. `id` identifies the server that last granted the vote under this host name.
+    /// Adds a link to a server. `id` identifies the server that last granted the vote under this
+    /// host name.
     pub fn add_server(&mut self, id: ServerIdentity) {
         self.grants.push(Grant::new(id));
     }
@@ -94,7 +107,8 @@ impl Guard {
         self.grants[server].open(greeting, local);
     }
 
-    /// Records the identity of the connected server. The identity is later checked against the agreement on arbiters.
+    /// Records the identity of the connected server. The identity is later checked against the
+    /// agreement on arbiters.
     pub fn on_identity(&mut self, server: usize, identity: ServerIdentity, local: &Local) {
         self.grants[server].identify(identity, local);
     }
@@ -104,7 +118,8 @@ impl Guard {
         self.grants[server].note_ring_is_known();
     }
 
-    /// Records the reply to an echo request. Returns the round trip in milliseconds, or `None` if no such request is pending.
+    /// Records the reply to an echo request. Returns the round trip in milliseconds, or `None` if
+    /// no such request is pending.
     pub fn on_echo_reply(&mut self, server: usize, seq: u32, now: Time) -> Option<u64> {
         let lease = self.grants[server].connection_lease_mut()?;
         lease.on_echo_reply(seq, now)
@@ -117,20 +132,23 @@ impl Guard {
         }
     }
 
-    /// Records that a server has refused the heartbeat in message `seq`. Returns whether a change was pending.
+    /// Records that a server has refused the heartbeat in message `seq`. Returns whether a change
+    /// was pending.
     pub fn on_heartbeat_refused(&mut self, server: usize, seq: Option<u32>) -> bool {
         let lease = self.grants[server].connection_lease_mut();
         lease.is_some_and(|lease| lease.on_refused(seq))
     }
 
-    /// Records the vote in a server's reply. The vote is ignored unless `ring` is the ring that the node last reported to that server.
+    /// Records the vote in a server's reply. The vote is ignored unless `ring` is the ring that the
+    /// node last reported to that server.
     pub fn on_reply(&mut self, server: usize, vote: Vote, ring: RingId) {
         if !self.grants[server].is_reported(ring) {
             return;
         }
         match vote {
             Vote::Ack => {
-                // Drop any pending confirmation of an earlier NACK, which the server would mistake for a release of this grant.
+                // Drop any pending confirmation of an earlier NACK, which the server would mistake
+                // for a release of this grant.
                 self.outbox.forget_confirmation(server);
                 self.grants[server].accept(ring);
             }
@@ -140,17 +158,21 @@ impl Guard {
         }
     }
 
-    /// Records a vote that a server has pushed. Returns the confirmation to send, or `None` if the node must first withdraw its own vote.
+    /// Records a vote that a server has pushed. Returns the confirmation to send, or `None` if the
+    /// node must first withdraw its own vote.
     ///
-    /// A NACK for an outdated ring is confirmed immediately, unless the node may be using a grant from the same server.
+    /// A NACK for an outdated ring is confirmed immediately, unless the node may be using a grant
+    /// from the same server.
     pub fn on_push(&mut self, server: usize, vote: Vote, ring: RingId, seq: u32) -> Option<Permit> {
-        // After a goodbye or an expired lease, the guard no longer knows which ring it reported, so it ignores the vote.
+        // After a goodbye or an expired lease, the guard no longer knows which ring it reported, so
+        // it ignores the vote.
         self.grants[server].connection_lease()?;
         let confirmation = Message::VoteInfoReply(Plain { seq: Some(seq) });
         // The server ignores confirmations of all but its latest vote.
         self.outbox.forget_confirmation(server);
         let grant = &self.grants[server];
-        // A confirmation makes the server drop this node's grant, even if the NACK was for a different ring.
+        // A confirmation makes the server drop this node's grant, even if the NACK was for a
+        // different ring.
         let has_current_grant = grant.ring().is_some_and(|held| grant.is_reported(held));
         let may_use_grant = has_current_grant || self.may_end_other_grant(server);
         if vote == Vote::Nack && (grant.is_reported(ring) || may_use_grant) {
@@ -160,21 +182,24 @@ impl Guard {
             return None;
         }
         if vote == Vote::Nack && grant.is_held() {
-            // The node still holds a grant for an earlier ring, but the server may drop it when it receives the confirmation.
+            // The node still holds a grant for an earlier ring, but the server may drop it when it
+            // receives the confirmation.
             self.proof.note_gap();
         }
         self.on_reply(server, vote, ring);
         Some(Permit::new(server, Action::Send(confirmation)))
     }
 
-    /// Records that the connection to `server` has closed. If the server supports leases, the lease remains valid until it expires.
+    /// Records that the connection to `server` has closed. If the server supports leases, the lease
+    /// remains valid until it expires.
     pub fn on_closed(&mut self, server: usize) {
         self.outbox.forget(server);
         self.grants[server].close();
     }
 
-    /// Records that a server has rejected the link `new` as a duplicate connection. `run` identifies the server process. If the link `old` was last
-    /// connected to the same process and both links are now closed, the grant moves from `old` to `new`.
+    /// Records that a server has rejected the link `new` as a duplicate connection. `run`
+    /// identifies the server process. If the link `old` was last connected to the same process and
+    /// both links are now closed, the grant moves from `old` to `new`.
     pub fn on_other_name(&mut self, old: usize, new: usize, run: u64) {
         if self.grants[old].is_disconnected_from(run)
             && self.grants[new].connection_lease().is_none()
@@ -219,13 +244,14 @@ impl Guard {
         }
     }
 
-    /// Records that corosync has delivered one of this daemon's own messages. The message must have been sent after the current
-    /// [probe](Self::probe_ring) started.
+    /// Records that corosync has delivered one of this daemon's own messages. The message must have
+    /// been sent after the current [probe](Self::probe_ring) started.
     pub fn on_probe_delivered(&mut self) {
         self.proof.on_probe_delivered();
     }
 
-    /// Records that this daemon has joined a process group. corosync only allows joining in a formed ring, so the ring must have formed.
+    /// Records that this daemon has joined a process group. corosync only allows joining in a
+    /// formed ring, so the ring must have formed.
     pub fn on_group(&mut self) {
         self.proof.note_formed_at_start();
     }
@@ -236,7 +262,8 @@ impl Guard {
         self.polls.on_busy(now);
     }
 
-    /// Records that the last poll was rejected because votequorum has already moved to a newer ring.
+    /// Records that the last poll was rejected because votequorum has already moved to a newer
+    /// ring.
     pub fn on_old_ring(&mut self) {
         self.outbox.requeue();
         self.polls.on_old_ring();
@@ -245,9 +272,11 @@ impl Guard {
 
 /// Commands from an administrator.
 impl Guard {
-    /// Forces the vote in this ring after an administrator has confirmed that the absent nodes are off. Returns when the vote takes effect.
+    /// Forces the vote in this ring after an administrator has confirmed that the absent nodes are
+    /// off. Returns when the vote takes effect.
     ///
-    /// An absent node may have just renewed its lease, even if this node lost its arbiter long ago. The vote therefore waits for the longest lease.
+    /// An absent node may have just renewed its lease, even if this node lost its arbiter long ago.
+    /// The vote therefore waits for the longest lease.
     pub fn force(&mut self, now: Time, local: &Local) -> Time {
         let starts_at = now.after(local.longest_vote());
         self.forced = Some((local.membership.ring(), starts_at));
@@ -257,12 +286,14 @@ impl Guard {
 
 /// Calls that the policy may make at any time.
 impl Guard {
-    /// Stops using the open connection's grant for new polls. A vote that has already been cast need not be withdrawn.
+    /// Stops using the open connection's grant for new polls. A vote that has already been cast
+    /// need not be withdrawn.
     pub fn pause(&mut self, server: usize) {
         self.grants[server].pause();
     }
 
-    /// Ends a lease left over from an earlier connection. The grant ends too, unless a [`Proof`] allows the node to vote without a lease.
+    /// Ends a lease left over from an earlier connection. The grant ends too, unless a [`Proof`]
+    /// allows the node to vote without a lease.
     pub fn end_lease(&mut self, server: usize) {
         self.grants[server].end_earlier_lease();
     }
@@ -272,8 +303,9 @@ impl Guard {
         self.grants[server].give_up();
     }
 
-    /// Queues an announcement of this node's agreement. If that agreement requires the node to withdraw its vote, the announcement is only sent after
-    /// votequorum has accepted the withdrawal.
+    /// Queues an announcement of this node's agreement. If that agreement requires the node to
+    /// withdraw its vote, the announcement is only sent after votequorum has accepted the
+    /// withdrawal.
     pub fn announce(&mut self, server: usize, relay: Relay) {
         self.outbox.hold(server, Message::Relay(relay));
     }
@@ -282,14 +314,17 @@ impl Guard {
         self.forced = None;
     }
 
-    /// Starts a probe if one is needed. If this returns `true`, the caller must send a message to its own ring. Delivery of that message proves that
-    /// the ring was still intact when the node's leases began.
+    /// Starts a probe if one is needed. If this returns `true`, the caller must send a message to
+    /// its own ring. Delivery of that message proves that the ring was still intact when the node's
+    /// leases began.
     pub fn probe_ring(&mut self, now: Time, local: &Local) -> bool {
         has_lease_majority(&self.grants, &self.quorum, now) && self.proof.begin_probe(local)
     }
 
-    /// Returns the action that cancels votequorum's `wait_for_all`, or `None` if cancelling would be unsafe. Cancelling is safe if the vote is
-    /// forced, or if this ring [has already been quorate with the vote](Proof::has_served) and the node is now casting the vote again.
+    /// Returns the action that cancels votequorum's `wait_for_all`, or `None` if cancelling would
+    /// be unsafe. Cancelling is safe if the vote is forced, or if this ring
+    /// [has already been quorate with the vote](Proof::has_served) and the node is now casting the
+    /// vote again.
     pub fn cancel_wait_for_all(&self, now: Time, local: &Local) -> Option<Permit> {
         let has_regained_vote = self.proof.has_served() && self.polls.cast_at().is_some();
         (has_regained_vote || self.is_forced(now, local))
@@ -302,12 +337,14 @@ impl Guard {
     /// Value of [`limit`](Self::limit) when there is no deadline for casting the vote.
     pub const UNLIMITED: Time = Time::from_millis(u64::MAX);
 
-    /// Whether the node holds a grant from `server` for the current ring. Returns `false` while the grant is [paused](Self::pause).
+    /// Whether the node holds a grant from `server` for the current ring. Returns `false` while the
+    /// grant is [paused](Self::pause).
     pub fn backs(&self, server: usize, local: &Local) -> bool {
         self.grants[server].is_active(local)
     }
 
-    /// Returns the deadline for casting the vote with the grant from `server`, or `None` if there is no [usable grant](Self::backs) for this ring.
+    /// Returns the deadline for casting the vote with the grant from `server`, or `None` if there
+    /// is no [usable grant](Self::backs) for this ring.
     pub fn limit(&self, server: usize, local: &Local) -> Option<Time> {
         if !self.backs(server, local) {
             None
@@ -341,8 +378,9 @@ impl Guard {
 
     /// Whether the node must not cast the vote, regardless of its grants.
     ///
-    /// One reason to abstain is that `wait_for_all` has [ended too early](Proof::has_lost_wait) on a lone node. This reason does not apply if
-    /// the node is already casting the vote, because votequorum is then about to send a quorum notification.
+    /// One reason to abstain is that `wait_for_all` has [ended too early](Proof::has_lost_wait) on
+    /// a lone node. This reason does not apply if the node is already casting the vote, because
+    /// votequorum is then about to send a quorum notification.
     pub fn must_abstain(&self, local: &Local) -> bool {
         local.withholds_vote()
             || self.proof.doubts_quorum(local)
@@ -359,7 +397,8 @@ impl Guard {
         has_enough_votes && !local.withholds_vote() && !self.proof.has_lost_wait(local)
     }
 
-    /// Whether a majority of the grants will remain valid until the vote from the last poll times out in votequorum.
+    /// Whether a majority of the grants will remain valid until the vote from the last poll times
+    /// out in votequorum.
     pub fn is_covered(&self, quorum: &Quorum) -> bool {
         quorum.suffice(|server| self.grants[server].covers_poll())
     }
@@ -383,15 +422,17 @@ impl Guard {
             .min()
     }
 
-    /// Ends the grant from `server` if its lease has expired, unless a [`Proof`] allows the node to vote without a lease. Returns `true` if the grant
-    /// has just ended, or if the server has just stopped withholding the vote from other partitions.
+    /// Ends the grant from `server` if its lease has expired, unless a [`Proof`] allows the node to
+    /// vote without a lease. Returns `true` if the grant has just ended, or if the server has just
+    /// stopped withholding the vote from other partitions.
     pub fn expire(&mut self, server: usize, now: Time, local: &Local) -> bool {
         self.proof
             .expire(now, |at| has_lease_majority(&self.grants, &self.quorum, at));
         self.grants[server].expire(now, local, &self.proof)
     }
 
-    /// Ends the grant on each closed link that may be an alias of a link being released. Returns the links whose grants were ended.
+    /// Ends the grant on each closed link that may be an alias of a link being released. Returns
+    /// the links whose grants were ended.
     pub fn end_other_names(&mut self, quorum: &Quorum) -> Vec<usize> {
         let ended: Vec<usize> = (0..self.grants.len())
             .filter(|server| self.is_alias_of_released(*server, quorum))
@@ -402,9 +443,11 @@ impl Guard {
         ended
     }
 
-    /// Whether the link `server` is closed, still holds a grant, and may lead to the same server as a link being released.
+    /// Whether the link `server` is closed, still holds a grant, and may lead to the same server as
+    /// a link being released.
     ///
-    /// A false negative is harmless, because [`may_end_other_grant`](Self::may_end_other_grant) then delays the release.
+    /// A false negative is harmless, because [`may_end_other_grant`](Self::may_end_other_grant)
+    /// then delays the release.
     fn is_alias_of_released(&self, server: usize, quorum: &Quorum) -> bool {
         let grant = &self.grants[server];
         let mut released = self
@@ -421,21 +464,24 @@ impl Guard {
             })
     }
 
-    /// Whether sending a release on the link `released` could also end a current or imminent grant on another link. This can happen because two host
-    /// names may lead to the same server, even if their identities differ. Another link is only known to be unaffected in two cases:
+    /// Whether sending a release on the link `released` could also end a current or imminent grant
+    /// on another link. This can happen because two host names may lead to the same server, even if
+    /// their identities differ. Another link is only known to be unaffected in two cases:
     /// - Both links belong to the same set of arbiters, and are not known to be aliases.
     /// - The other link's lease was renewed after the handshake on `released`.
     fn may_end_other_grant(&self, released: usize) -> bool {
         self.grants.iter().enumerate().any(|(server, grant)| {
             server != released
-                // If a withdrawal has failed, votequorum still has the vote even though the grant has ended.
+                // If a withdrawal has failed, votequorum still has the vote even though the grant
+                // has ended.
                 && (grant.may_be_held() || self.polls.has_failed())
                 && !self.quorum.are_different_servers(server, released)
                 && !grant.was_renewed_after_handshake_of(&self.grants[released])
         })
     }
 
-    /// Discards any grant, forced vote or timer that is no longer valid. This is the first step of [`settle`](Self::settle).
+    /// Discards any grant, forced vote or timer that is no longer valid. This is the first step of
+    /// [`settle`](Self::settle).
     pub fn review(&mut self, now: Time, local: &Local, quorum: &Quorum) {
         for server in 0..self.grants.len() {
             self.expire(server, now, local);
@@ -453,9 +499,11 @@ impl Guard {
         self.update_poll_coverage(local);
     }
 
-    /// Decides how to poll votequorum at the end of an event. Returns the poll, and the queued messages that are now safe to send.
+    /// Decides how to poll votequorum at the end of an event. Returns the poll, and the queued
+    /// messages that are now safe to send.
     ///
-    /// The guard follows the policy's `wish` if that is safe, and withdraws the vote on its own initiative when necessary.
+    /// The guard follows the policy's `wish` if that is safe, and withdraws the vote on its own
+    /// initiative when necessary.
     pub fn settle(&mut self, wish: Wish, now: Time, local: &Local, quorum: &Quorum) -> Settlement {
         if self.quorum != *quorum {
             self.quorum = quorum.clone();
@@ -474,7 +522,8 @@ impl Guard {
         if self.polls.is_withdrawn() {
             self.proof.note_withdrawal(local);
         }
-        // A daemon that starts on a quorate node gets no quorum notification after its first poll, so check here as well.
+        // A daemon that starts on a quorate node gets no quorum notification after its first poll,
+        // so check here as well.
         self.note_service(local);
         self.releasing.clear();
         Settlement {
@@ -483,40 +532,47 @@ impl Guard {
         }
     }
 
-    /// Whether the node must withdraw the vote now, even though the policy has not requested a withdrawal. The first matching case below decides.
+    /// Whether the node must withdraw the vote now, even though the policy has not requested a
+    /// withdrawal. The first matching case below decides.
     fn must_withdraw(&self, now: Time, local: &Local, quorum: &Quorum) -> bool {
-        // This daemon has not polled yet, so corosync is not waiting for it. However, votequorum may still hold the vote of a killed
-        // predecessor, which has to be withdrawn before the node releases a grant (rule 4).
+        // This daemon has not polled yet, so corosync is not waiting for it. However, votequorum
+        // may still hold the vote of a killed predecessor, which has to be withdrawn before the
+        // node releases a grant (rule 4).
         if self.polls.last().is_none() {
             return self.is_releasing();
         }
 
-        // A new ring is forming, and the node claims its old quorum until it polls. If the new ring needs the vote, that claim
-        // is only safe while a majority of the servers withholds the vote from other partitions (rule 3).
+        // A new ring is forming, and the node claims its old quorum until it polls. If the new ring
+        // needs the vote, that claim is only safe while a majority of the servers withholds the
+        // vote from other partitions (rule 3).
         if self.polls.is_due() {
             let is_majority_waiting = quorum.suffice(|server| self.keeps_waiting(server));
             return local.is_quorum_at_stake() && !is_majority_waiting;
         }
 
-        // The vote is already withdrawn. Withdraw it again if a delayed corosync message has restored it (rule 2).
+        // The vote is already withdrawn. Withdraw it again if a delayed corosync message has
+        // restored it (rule 2).
         if self.polls.is_withdrawn() {
             return self.polls.may_be_restored();
         }
 
-        // From here on, votequorum may hold the vote, because the last poll either cast it or failed. A forced vote needs no grants.
+        // From here on, votequorum may hold the vote, because the last poll either cast it or
+        // failed. A forced vote needs no grants.
         if self.is_forced(now, local) {
             return false;
         }
 
-        // Any other vote must be withdrawn once it is no longer valid (rule 2). If corosync was too busy for the last poll,
-        // wait until the retry is due, unless a release depends on the withdrawal.
+        // Any other vote must be withdrawn once it is no longer valid (rule 2). If corosync was too
+        // busy for the last poll, wait until the retry is due, unless a release depends on the
+        // withdrawal.
         let is_vote_invalid = local.withholds_vote() || !self.is_covered(quorum);
         let may_poll_now = self.polls.retry_at().is_none() || self.is_releasing();
         is_vote_invalid && may_poll_now
     }
 
-    /// Whether `server` will still withhold the vote from other partitions after the current event. Returns `false` if the node has given up waiting
-    /// for the quorum notification, and is therefore about to confirm the server's NACK.
+    /// Whether `server` will still withhold the vote from other partitions after the current event.
+    /// Returns `false` if the node has given up waiting for the quorum notification, and is
+    /// therefore about to confirm the server's NACK.
     fn keeps_waiting(&self, server: usize) -> bool {
         let is_confirming = self.outbox.unconfirmed().any(|to| to == server);
         self.grants[server].waits() && (!is_confirming || self.polls.may_await_notification())
@@ -533,7 +589,8 @@ impl Guard {
         for grant in &mut self.grants {
             grant.set_covers_poll(false);
             if forms_without_vote && grant.waits() && !grant.is_held() {
-                // A server only waits for a node without a grant if it knows that the node is quorate. It may never get such a report for this ring.
+                // A server only waits for a node without a grant if it knows that the node is
+                // quorate. It may never get such a report for this ring.
                 grant.mark_released();
             }
         }
@@ -545,8 +602,9 @@ impl Guard {
         Permit::new(0, cast)
     }
 
-    /// Marks each grant that will last until the vote from the last poll times out in votequorum. A grant stays marked even if its heartbeat is
-    /// shortened later, because the server still honours the earlier, longer lease.
+    /// Marks each grant that will last until the vote from the last poll times out in votequorum. A
+    /// grant stays marked even if its heartbeat is shortened later, because the server still
+    /// honours the earlier, longer lease.
     fn update_poll_coverage(&mut self, local: &Local) {
         for server in 0..self.grants.len() {
             let covers_poll = self.polls.cast_at().is_some_and(|at| {
@@ -556,8 +614,9 @@ impl Guard {
         }
     }
 
-    /// Returns the queued messages that are now safe to send (rule 4). No message is sent until votequorum has accepted the last poll. A NACK
-    /// confirmation is also held back if the quorum notification is still outstanding, or if confirming could end another link's grant.
+    /// Returns the queued messages that are now safe to send (rule 4). No message is sent until
+    /// votequorum has accepted the last poll. A NACK confirmation is also held back if the quorum
+    /// notification is still outstanding, or if confirming could end another link's grant.
     fn flush_outbox(&mut self, local: &Local, quorum: &Quorum) -> Vec<Permit> {
         // A joining node has never cast the vote.
         let is_vote_known = local.is_joining || self.polls.is_vote_known();
@@ -574,7 +633,8 @@ impl Guard {
             if !is_vote_known || !is_confirmation(message) {
                 return is_vote_known;
             }
-            // Do not keep a C server waiting. It would mistake a late confirmation for that of its next ACK, and never send the ACK.
+            // Do not keep a C server waiting. It would mistake a late confirmation for that of its
+            // next ACK, and never send the ACK.
             let may_send = (!awaits_notification || !self.grants[server].has_leases())
                 && !awaiting_other_link.contains(&server);
             if may_send {

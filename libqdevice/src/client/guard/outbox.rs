@@ -1,15 +1,17 @@
-//! Queue for NACK confirmations and announcements, which must not be sent until the vote has been withdrawn.
+//! Queue for NACK confirmations and announcements, which must not be sent until the vote has been
+//! withdrawn.
 
 use super::permit::Permit;
 use crate::client::event::Action;
 use crate::wire::Message;
 
-/// Messages that are waiting for a poll or a quorum notification, each paired with the index of its server.
+/// Messages that are waiting for a poll or a quorum notification, each paired with the index of its
+/// server.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
 pub(super) struct Outbox {
     held: Vec<(usize, Message)>,
-    /// Copies of the messages passed to the daemon after the last event. If the poll fails, the daemon discards the messages without sending
-    /// them, and these copies are queued again.
+    /// Copies of the messages passed to the daemon after the last event. If the poll fails, the
+    /// daemon discards the messages without sending them, and these copies are queued again.
     in_flight: Vec<(usize, Message)>,
 }
 
@@ -33,7 +35,8 @@ impl Outbox {
         self.held.push((server, message));
     }
 
-    /// Queues the messages from the last event again, because the poll failed and they were not sent.
+    /// Queues the messages from the last event again, because the poll failed and they were not
+    /// sent.
     pub(super) fn requeue(&mut self) {
         self.held.append(&mut self.in_flight);
     }

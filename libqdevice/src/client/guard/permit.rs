@@ -40,8 +40,8 @@ impl Permit {
     }
 }
 
-/// Whether the server's guard relies on `message`. This is true of membership reports, node lists, and messages that change, renew or release a
-/// lease.
+/// Whether the server's guard relies on `message`. This is true of membership reports, node lists,
+/// and messages that change, renew or release a lease.
 fn is_relied_on(message: &Message) -> bool {
     if let Message::SetOption(options) = message {
         options.lease.is_some() || options.heartbeat.is_some()

@@ -13,43 +13,49 @@ pub struct Polls {
     /// Time of the first withdrawal that votequorum has accepted in the current ring, if that ring
     /// is subject to [`LONE_RING_WAIT`].
     withdrawn_alone_at: Option<Time>,
-    /// Whether votequorum has included the device's vote in its total since the last poll. This is inferred when votequorum reports quorum for
-    /// a partition that would be inquorate without the vote.
+    /// Whether votequorum has included the device's vote in its total since the last poll. This is
+    /// inferred when votequorum reports quorum for a partition that would be inquorate without the
+    /// vote.
     has_counted_vote: bool,
-    /// Whether votequorum rejected the last poll because of a new ring that the daemon has not been notified of yet.
+    /// Whether votequorum rejected the last poll because of a new ring that the daemon has not been
+    /// notified of yet.
     is_rejected: bool,
 }
 
 /// Effect of the last poll.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
 enum Effect {
-    /// A new ring is forming, so the last poll no longer applies. corosync is waiting for a poll with the new ring id.
+    /// A new ring is forming, so the last poll no longer applies. corosync is waiting for a poll
+    /// with the new ring id.
     #[default]
     Outdated,
     /// No failure has been reported.
     Accepted,
-    /// The poll failed because corosync was busy, so an earlier poll is still in effect. `retry_at` is the time of the next attempt, or `None`
-    /// once that time has passed.
+    /// The poll failed because corosync was busy, so an earlier poll is still in effect. `retry_at`
+    /// is the time of the next attempt, or `None` once that time has passed.
     Failed { retry_at: Option<Time> },
 }
 
-/// Time limit for holding back a NACK confirmation while the node waits for votequorum to report the loss of quorum.
+/// Time limit for holding back a NACK confirmation while the node waits for votequorum to report
+/// the loss of quorum.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
 enum NotificationWait {
-    /// The ring has formed, so the node waits for the quorum notification without a time limit. If the ring loses its token, the notification
-    /// does not arrive until the next ring.
+    /// The ring has formed, so the node waits for the quorum notification without a time limit. If
+    /// the ring loses its token, the notification does not arrive until the next ring.
     #[default]
     Unlimited,
     /// The ring is forming, so the node only waits for the quorum notification until this time.
     ///
-    /// The limit matters if another member's daemon is dead, which delays the notification by `sync_timeout`. The winning partition cannot get
-    /// the vote until this node confirms its NACK, and would lose quorum during such a long wait.
+    /// The limit matters if another member's daemon is dead, which delays the notification by
+    /// `sync_timeout`. The winning partition cannot get the vote until this node confirms its NACK,
+    /// and would lose quorum during such a long wait.
     Until(Time),
     TimedOut,
 }
 
 impl Polls {
-    /// Delay before retrying a poll that failed because corosync was busy. The C program instead waits until its next regular poll.
+    /// Delay before retrying a poll that failed because corosync was busy. The C program instead
+    /// waits until its next regular poll.
     pub const RETRY_DELAY: Millis = Millis(100);
 
     /// Returns the time of the last poll, and whether it cast the vote.
@@ -57,7 +63,8 @@ impl Polls {
         self.last
     }
 
-    /// Returns when the vote was last cast in the current ring, or `None` if the node is not casting the vote.
+    /// Returns when the vote was last cast in the current ring, or `None` if the node is not
+    /// casting the vote.
     pub fn cast_at(&self) -> Option<Time> {
         match self.last {
             Some((at, true)) if !self.is_due() => Some(at),
@@ -79,12 +86,14 @@ impl Polls {
         self.effect == Effect::Accepted && self.cast_at().is_none()
     }
 
-    /// Whether the vote appears to be in effect again although the node has withdrawn it. A delayed corosync message can restore an old vote.
+    /// Whether the vote appears to be in effect again although the node has withdrawn it. A delayed
+    /// corosync message can restore an old vote.
     pub(super) fn may_be_restored(&self) -> bool {
         self.is_withdrawn() && self.has_counted_vote
     }
 
-    /// Whether this daemon's last poll is in effect. If not, votequorum may still hold a vote from an earlier poll or daemon.
+    /// Whether this daemon's last poll is in effect. If not, votequorum may still hold a vote from
+    /// an earlier poll or daemon.
     pub(super) const fn is_vote_known(&self) -> bool {
         self.last.is_some() && !self.has_failed() && !self.is_rejected
     }
@@ -147,7 +156,8 @@ impl Polls {
         self.notification_wait = NotificationWait::Unlimited;
         self.withdrawn_alone_at = None;
         if let (Effect::Outdated, Some((at, _))) = (self.effect, self.last) {
-            // The ring has formed without a poll, which means that votequorum has timed out the device and dropped its vote.
+            // The ring has formed without a poll, which means that votequorum has timed out the
+            // device and dropped its vote.
             self.record(at, Vote::Nack);
         }
         self.has_counted_vote = local.is_quorum_at_stake();

@@ -1,7 +1,8 @@
 //! Majorities of servers, including the joint majority that is needed while the arbiters change.
 //!
-//! Each server votes for only one partition, so two partitions can never both have a majority of the same set. This needs no communication
-//! between the servers, and therefore works with C servers too.
+//! Each server votes for only one partition, so two partitions can never both have a majority of
+//! the same set. This needs no communication between the servers, and therefore works with C
+//! servers too.
 
 /// The sets of active arbiters. A node needs grants from a majority of each set to cast the vote.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
@@ -11,7 +12,8 @@ pub struct Quorum {
     aliases: Vec<(usize, usize)>,
 }
 
-/// One set of arbiters. Each entry is the index of the link to an arbiter, or `None` if no link leads to that arbiter.
+/// One set of arbiters. Each entry is the index of the link to an arbiter, or `None` if no link
+/// leads to that arbiter.
 type Set = Vec<Option<usize>>;
 
 impl Quorum {
@@ -35,7 +37,8 @@ impl Quorum {
 
     /// Returns how many servers in a set satisfy `matches`, and the size of that set.
     ///
-    /// If there are several sets, the result describes the set with the fewest matches relative to the majority that it needs.
+    /// If there are several sets, the result describes the set with the fewest matches relative to
+    /// the majority that it needs.
     pub fn tally(&self, matches: impl Fn(usize) -> bool) -> (usize, usize) {
         self.sets
             .iter()
@@ -54,7 +57,8 @@ impl Quorum {
             .any(|set| servers.iter().all(|server| set.contains(&Some(*server))))
     }
 
-    /// Returns the known aliases as `(alias, connected)` pairs. Both links lead to the same server, but only the second has the connection.
+    /// Returns the known aliases as `(alias, connected)` pairs. Both links lead to the same server,
+    /// but only the second has the connection.
     pub(super) fn aliases(&self) -> &[(usize, usize)] {
         &self.aliases
     }

@@ -8,7 +8,8 @@ use crate::base::{Millis, Time};
 pub(super) struct AddressChange {
     /// Server that the node has left.
     left: Features,
-    /// End of the lease that it has given. Afterwards any server may be the right one, as after every loss of a connection.
+    /// End of the lease that it has given. Afterwards any server may be the right one, as after
+    /// every loss of a connection.
     until: Time,
     attempt: Attempt,
 }
@@ -34,8 +35,8 @@ impl AddressChange {
 
     /// Begins the next attempt to connect, and returns its time limit.
     ///
-    /// A path that has carried one short reply may lose the long packets of TLS. So the first attempt leaves time for another one
-    /// within the lease.
+    /// A path that has carried one short reply may lose the long packets of TLS. So the first
+    /// attempt leaves time for another one within the lease.
     pub(super) const fn begin_attempt(&mut self, connect_timeout: Millis) -> Millis {
         match self.attempt {
             Attempt::Planned => {
@@ -49,10 +50,12 @@ impl AddressChange {
         }
     }
 
-    /// Whether the node may use a server: the same one as before, on a connection that is protected at least as well.
+    /// Whether the node may use a server: the same one as before, on a connection that is protected
+    /// at least as well.
     ///
-    /// The first attempt must even find the same process, because a copy of the server may run at the other address. Later ones
-    /// accept a server that has restarted, so that the node can report its vote in time.
+    /// The first attempt must even find the same process, because a copy of the server may run at
+    /// the other address. Later ones accept a server that has restarted, so that the node can
+    /// report its vote in time.
     pub(super) fn allows(&self, server: &Features, now: Time) -> bool {
         let is_same_server =
             server.id.may_be(self.left.id) && server.protection >= self.left.protection;

@@ -24,9 +24,11 @@ pub(in crate::client) enum OldVote {
 pub(super) struct Answer {
     /// The last vote of the server, or of this node in its absence.
     vote: Vote,
-    /// Whether that vote is for the old ring, because the connected server does not know the new one yet.
+    /// Whether that vote is for the old ring, because the connected server does not know the new
+    /// one yet.
     is_outdated: bool,
-    /// Until when the node waits for the server, because votequorum counts the vote of a killed daemon.
+    /// Until when the node waits for the server, because votequorum counts the vote of a killed
+    /// daemon.
     inherited_until: Option<Time>,
     /// Reason to log if the vote changes without a connection.
     reason_without_server: Diagnostic<VoteReason>,
@@ -61,7 +63,8 @@ impl Answer {
         self.inherited_until.is_some() || grant.earlier_lease().is_some()
     }
 
-    /// Handles a vote of the server that the guard has recorded. `had_grant` is the state before it.
+    /// Handles a vote of the server that the guard has recorded. `had_grant` is the state before
+    /// it.
     pub(super) fn on_vote(&mut self, vote: Vote, had_grant: bool, turn: &mut Turn<'_>) {
         match vote {
             Vote::Ack => self.accept(turn),
@@ -75,7 +78,8 @@ impl Answer {
         }
     }
 
-    /// Starts with the vote that the last daemon has left. Otherwise waits while votequorum counts that of a killed one.
+    /// Starts with the vote that the last daemon has left. Otherwise waits while votequorum counts
+    /// that of a killed one.
     ///
     /// That wait is as long as the server needs to give up a node that has died before this start.
     pub(super) fn start(&mut self, old_vote: OldVote, turn: &mut Turn<'_>) {
@@ -95,10 +99,11 @@ impl Answer {
         self.is_outdated = true;
     }
 
-    /// Handles a new membership while the server is not connected. The node waits as long as the old vote would have lasted.
+    /// Handles a new membership while the server is not connected. The node waits as long as the
+    /// old vote would have lasted.
     ///
-    /// With `wait_for_all`, it waits even in a ring that needs no vote. If that ring formed without one and then lost a node, the
-    /// others would wait for all nodes, and no later vote could help.
+    /// With `wait_for_all`, it waits even in a ring that needs no vote. If that ring formed without
+    /// one and then lost a node, the others would wait for all nodes, and no later vote could help.
     pub(super) fn on_membership_without_server(&mut self, turn: &mut Turn<'_>) {
         let membership = &turn.local.membership;
         let may_lose_for_good = membership.quorate == Quorate::Yes
@@ -117,7 +122,8 @@ impl Answer {
         self.wait(Vote::WaitForReply, turn);
     }
 
-    /// Votes against, because the cluster has changed and no server is connected. A vote with a deadline runs until then.
+    /// Votes against, because the cluster has changed and no server is connected. A vote with a
+    /// deadline runs until then.
     pub(super) fn lapse(&mut self, turn: &mut Turn<'_>) {
         if !self.needs_server(turn.grant()) {
             self.refuse_without_server(turn);
@@ -146,7 +152,8 @@ impl Answer {
         }
     }
 
-    /// Keeps the lease of the connection that has just ended: to cast the vote, or to wait if a vote against would cost the quorum.
+    /// Keeps the lease of the connection that has just ended: to cast the vote, or to wait if a
+    /// vote against would cost the quorum.
     fn keep_lease(&mut self, turn: &mut Turn<'_>) {
         let grant = turn.grant();
         let is_decided = self.vote == Vote::Nack || grant.ring() == turn.local.membership.ring;
@@ -176,10 +183,12 @@ impl Answer {
         }
     }
 
-    /// Votes against if the guard ends the grant, or the wait for the vote of a killed daemon is over.
+    /// Votes against if the guard ends the grant, or the wait for the vote of a killed daemon is
+    /// over.
     ///
-    /// A node that waits for a decision keeps waiting if it has returned within its lease. The server then asks it before others get the vote.
-    /// A ring that needs no vote also waits for the first report, which slow heuristics can delay beyond the lease.
+    /// A node that waits for a decision keeps waiting if it has returned within its lease. The
+    /// server then asks it before others get the vote. A ring that needs no vote also waits for the
+    /// first report, which slow heuristics can delay beyond the lease.
     pub(super) fn expire(&mut self, turn: &mut Turn<'_>) {
         let has_ended = turn.guard.expire(turn.server, turn.now, turn.local);
         let is_waiting = self.vote != Vote::Ack || self.is_outdated;
@@ -205,8 +214,9 @@ impl Answer {
 
     /// Accepts the vote, unless the node must withhold it.
     ///
-    /// Such a node still waits for the decision under its lease. After a short outage of the whole network, every node is
-    /// alone, and a vote against would end the quorum just before the ring forms again.
+    /// Such a node still waits for the decision under its lease. After a short outage of the whole
+    /// network, every node is alone, and a vote against would end the quorum just before the ring
+    /// forms again.
     fn accept(&mut self, turn: &mut Turn<'_>) {
         if turn.local.withholds_vote() {
             return self.refuse(VoteReason::AbsentQuorate, turn);
@@ -215,7 +225,8 @@ impl Answer {
         self.set(Vote::Ack, VoteReason::ServerDecision, turn);
     }
 
-    /// Waits for a decision. Only ACK and NACK replace a vote that the node has kept from an earlier connection.
+    /// Waits for a decision. Only ACK and NACK replace a vote that the node has kept from an
+    /// earlier connection.
     pub(super) fn wait(&mut self, vote: Vote, turn: &mut Turn<'_>) {
         turn.guard.pause(turn.server);
         if !turn.is_backed_by(turn.server) {

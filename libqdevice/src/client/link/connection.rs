@@ -54,7 +54,8 @@ pub(super) enum Urgency {
 }
 
 impl Connection {
-    /// Creates a connection that waits for the first membership. `seed` determines its random delays.
+    /// Creates a connection that waits for the first membership. `seed` determines its random
+    /// delays.
     pub(super) fn new(host: &str, seed: u64) -> Self {
         Self {
             host: host.to_owned(),
@@ -123,7 +124,8 @@ impl Connection {
         }
     }
 
-    /// Returns when the current phase times out. A session ends with its lease, which the guard has.
+    /// Returns when the current phase times out. A session ends with its lease, which the guard
+    /// has.
     pub(super) fn deadline(&self) -> Option<Time> {
         match &self.phase {
             Phase::Starting | Phase::Accepted(_) | Phase::Ended { .. } => None,
@@ -186,7 +188,8 @@ impl Connection {
             (Phase::Accepted(session), Link::Received(Ok(message))) => {
                 return session.on_message(message, turn);
             }
-            // Without a lease, the vote would end with the connection, although the reply may still come.
+            // Without a lease, the vote would end with the connection, although the reply may still
+            // come.
             (Phase::Accepted(session), Link::OtherAddress(address)) if session.server().lease => {
                 let lease = turn.grant().connection_lease();
                 self.address_change =
@@ -245,7 +248,8 @@ impl Connection {
         }
     }
 
-    /// Handles a failed attempt. Unless the next one is urgent or the node has no quorum, it waits for the connect timeout.
+    /// Handles a failed attempt. Unless the next one is urgent or the node has no quorum, it waits
+    /// for the connect timeout.
     pub(super) fn retry(&mut self, urgency: Urgency, turn: &mut Turn<'_>) {
         if urgency != Urgency::Low {
             self.back_off(urgency, turn);
@@ -302,10 +306,12 @@ impl Connection {
     }
 }
 
-/// Shortest delay before reconnecting while this node still has the vote, in milliseconds. The longest is twice as long.
+/// Shortest delay before reconnecting while this node still has the vote, in milliseconds. The
+/// longest is twice as long.
 const MIN_RECONNECT_DELAY: u32 = 300;
 
-/// Longest delay of the next attempt, after a failed one without quorum or after the loss of quorum.
+/// Longest delay of the next attempt, after a failed one without quorum or after the loss of
+/// quorum.
 const RETRY_WITHOUT_QUORUM: Millis = Millis(1_000);
 
 /// Delay before connecting again when the cluster needs a server.

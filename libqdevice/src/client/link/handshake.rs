@@ -1,4 +1,5 @@
-//! Start of a connection: PREINIT, TLS if both sides support it, INIT. Any other message ends the connection.
+//! Start of a connection: PREINIT, TLS if both sides support it, INIT. Any other message ends the
+//! connection.
 //!
 //! [C: qdevice-net-msg-received.c, qdevice-net-send.c]
 
@@ -27,7 +28,8 @@ pub(super) struct Handshake {
     certified: ServerIdentity,
     /// When the last request was sent.
     sent_at: Time,
-    /// Heartbeat of the lease from an earlier connection, if the node still holds a vote under that lease.
+    /// Heartbeat of the lease from an earlier connection, if the node still holds a vote under that
+    /// lease.
     kept_heartbeat: Option<Millis>,
     pace: Pace,
 }
@@ -40,7 +42,8 @@ enum Step {
     StartTls {
         certificate_requested: bool,
     },
-    /// INIT has been sent. The first lease starts at that moment, and uses the heartbeat announced in INIT.
+    /// INIT has been sent. The first lease starts at that moment, and uses the heartbeat announced
+    /// in INIT.
     Init {
         ring: RingId,
         protection: Protection,
@@ -49,7 +52,8 @@ enum Step {
 }
 
 impl Handshake {
-    /// Sends PREINIT with the cluster name. As in the C program, PREINIT reuses the sequence number of the previous message.
+    /// Sends PREINIT with the cluster name. As in the C program, PREINIT reuses the sequence number
+    /// of the previous message.
     pub(super) fn start(seq: LastSeq, turn: &mut Turn<'_>) -> Self {
         let cluster = turn.local.config.cluster_name.clone();
         turn.send(Message::PreInit(PreInit::new(seq.0, cluster)));
@@ -67,8 +71,8 @@ impl Handshake {
         }
     }
 
-    /// Returns a deadline for the rest of the handshake, based on the round-trip time of the reply that has just arrived. This deadline only
-    /// extends the connect timeout if the link is slow.
+    /// Returns a deadline for the rest of the handshake, based on the round-trip time of the reply
+    /// that has just arrived. This deadline only extends the connect timeout if the link is slow.
     pub(super) fn deadline_after_reply(&self, turn: &Turn<'_>) -> Time {
         let limit = self.pace.limit(&turn.local.config);
         let round_trip = u32::try_from(turn.now.since(self.sent_at)).unwrap_or(u32::MAX);
@@ -90,7 +94,8 @@ impl Handshake {
         matches!(self.step, Step::Init { .. })
     }
 
-    /// Handles a message from the server. Once the server has accepted this node, returns the server's features and the result of the handshake.
+    /// Handles a message from the server. Once the server has accepted this node, returns the
+    /// server's features and the result of the handshake.
     pub(super) fn on_message(
         &mut self,
         message: &Message,
@@ -181,8 +186,8 @@ impl Handshake {
 
     /// Sends INIT once the TLS handshake is complete.
     ///
-    /// If the server has requested a client certificate, the connection's protection level is `best`. Otherwise the connection is only
-    /// considered encrypted.
+    /// If the server has requested a client certificate, the connection's protection level is
+    /// `best`. Otherwise the connection is only considered encrypted.
     pub(super) fn on_tls_up(&mut self, best: Protection, host: &str, turn: &mut Turn<'_>) {
         if let Step::StartTls {
             certificate_requested,
@@ -216,7 +221,8 @@ impl Handshake {
         let all_use_leases = agreed.is_some_and(|agreed| agreed.with_all_nodes)
             && config.wait_for_all == WaitForAll::No
             && membership.running.wait_for_all == WaitForAll::No;
-        // A restarted server derives the expiry of a kept vote from this heartbeat, so it must cover the kept lease.
+        // A restarted server derives the expiry of a kept vote from this heartbeat, so it must
+        // cover the kept lease.
         let heartbeat = self
             .kept_heartbeat
             .map_or(config.heartbeat, |kept| kept.max(config.heartbeat));
@@ -244,10 +250,12 @@ impl Handshake {
     }
 }
 
-/// Number of round trips allowed for the handshake after the first reply: two for TLS 1.2, one for INIT, and one to spare.
+/// Number of round trips allowed for the handshake after the first reply: two for TLS 1.2, one for
+/// INIT, and one to spare.
 const ROUND_TRIPS: u32 = 4;
 
-/// Validates the reply to INIT, and applies the server's message size limits. The checks run in the same order as in the C program.
+/// Validates the reply to INIT, and applies the server's message size limits. The checks run in the
+/// same order as in the C program.
 fn accept(
     reply: &InitReply,
     protection: Protection,

@@ -1,6 +1,7 @@
 //! Which server has last arbitrated the cluster under the name of a link.
 //!
-//! Nodes without an agreement tell a new server of it. That server then gives no vote until all nodes have left the last one.
+//! Nodes without an agreement tell a new server of it. That server then gives no vote until all
+//! nodes have left the last one.
 
 use crate::base::{ServerIdentity, Vote};
 use crate::client::call::context::Turn;
@@ -17,8 +18,8 @@ impl LastServer {
         Self(id)
     }
 
-    /// Returns whether the connected server, which has this id, is the last one. `None` if one of them has no id, or if that does
-    /// not matter, because the nodes have agreed on their servers.
+    /// Returns whether the connected server, which has this id, is the last one. `None` if one of
+    /// them has no id, or if that does not matter, because the nodes have agreed on their servers.
     pub(super) fn compare(&self, connected: ServerIdentity, local: &Local) -> Option<LeaseUpdate> {
         let (ServerIdentity::Known(_), ServerIdentity::Known(_)) = (self.0, connected) else {
             return None;
@@ -32,9 +33,11 @@ impl LastServer {
         }
     }
 
-    /// Remembers the server that has sent a vote. It puts its id into the vote once it arbitrates the cluster.
+    /// Remembers the server that has sent a vote. It puts its id into the vote once it arbitrates
+    /// the cluster.
     ///
-    /// A node that waits after `join` has not used the server. Its word would end that server's wait for the other nodes.
+    /// A node that waits after `join` has not used the server. Its word would end that server's
+    /// wait for the other nodes.
     pub(super) fn on_vote(
         &mut self,
         vote: Vote,
@@ -55,7 +58,8 @@ impl LastServer {
         }
     }
 
-    /// Takes over what another name of the same server has remembered. It is stored too, so that the next daemon knows it.
+    /// Takes over what another name of the same server has remembered. It is stored too, so that
+    /// the next daemon knows it.
     pub(super) fn succeed(&mut self, old: &Self, turn: &mut Turn<'_>) {
         if self != old {
             self.remember(old.0, turn);

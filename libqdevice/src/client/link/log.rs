@@ -8,8 +8,9 @@ use crate::report::ConnectionState;
 
 /// Connections and failures of a link, and the rate limit for its log lines.
 ///
-/// Losses with the same reason are logged once a minute. A new reason is logged at once. The limit is reset when a server
-/// accepts this node. Connect timeouts are always logged, because they are rare.
+/// Losses with the same reason are logged once a minute. A new reason is logged at once. The limit
+/// is reset when a server accepts this node. Connect timeouts are always logged, because they are
+/// rare.
 #[derive(Debug, Clone, Default)]
 pub(in crate::client) struct LinkLog {
     connects: u64,
@@ -83,7 +84,8 @@ impl LinkLog {
 /// One minute in milliseconds.
 const MINUTE: u64 = 60_000;
 
-/// Maximum number of reasons logged in a minute. A broken server could cause a new reason on every attempt.
+/// Maximum number of reasons logged in a minute. A broken server could cause a new reason on every
+/// attempt.
 const MAX_REASONS: usize = 8;
 
 #[cfg(test)]

@@ -142,13 +142,15 @@ impl ServerLink {
         }
     }
 
-    /// Returns the id of the connected server if it waits for all nodes, because this node had its last vote from another one.
+    /// Returns the id of the connected server if it waits for all nodes, because this node had its
+    /// last vote from another one.
     pub(super) fn new_server(&self, local: &Local) -> Option<ServerIdentity> {
         let id = self.session()?.server().id;
         (self.last_server(local) == Some(LeaseUpdate::OtherServer)).then_some(id)
     }
 
-    /// Treats the server with this id as the last one, and tells it. That ends its wait for all nodes.
+    /// Treats the server with this id as the last one, and tells it. That ends its wait for all
+    /// nodes.
     pub(super) fn accept_server(&mut self, id: ServerIdentity, turn: &mut Turn<'_>) {
         self.last_server.remember(id, turn);
         let last_server = self.last_server(turn.local);
@@ -262,25 +264,29 @@ impl ServerLink {
         self.report(turn, Session::report_quorum);
     }
 
-    /// Reports the quorum again, because the use of the vote or the time for a new ring has changed. A C server knows neither.
+    /// Reports the quorum again, because the use of the vote or the time for a new ring has
+    /// changed. A C server knows neither.
     pub(super) fn repeat_quorum(&mut self, turn: &mut Turn<'_>) {
         if let Some(session) = self.running_session_with_leases() {
             session.report_quorum(turn);
         }
     }
 
-    /// Reports that the node has begun or ceased to reach too few servers. `links` is the number of all links.
+    /// Reports that the node has begun or ceased to reach too few servers. `links` is the number of
+    /// all links.
     pub(super) fn report_reach(&mut self, links: usize, turn: &mut Turn<'_>) {
         // While the heuristics run, the server would apply the report to the previous ring.
         let knows_ring = turn.grant().is_reported(turn.local.membership.ring());
         let (true, Some(session)) = (knows_ring, self.running_session_with_leases()) else {
             return;
         };
-        // A node with too few votes keeps returning them. A decision each time would keep its rival from doing the same.
+        // A node with too few votes keeps returning them. A decision each time would keep its rival
+        // from doing the same.
         if turn.local.lacks_servers || (0..links).any(|server| turn.is_backed_by(server)) {
             session.report_quorum(turn);
         } else {
-            // Only a membership lets the partition compete again, for example with better heuristics.
+            // Only a membership lets the partition compete again, for example with better
+            // heuristics.
             session.repeat_membership(turn);
         }
     }
@@ -315,7 +321,8 @@ impl ServerLink {
         self.report(turn, Session::repeat_membership);
     }
 
-    /// Reports a change of the cluster to the server. Without a server, the vote does not outlast the change.
+    /// Reports a change of the cluster to the server. Without a server, the vote does not outlast
+    /// the change.
     fn report(&mut self, turn: &mut Turn<'_>, send: impl FnOnce(&mut Session, &mut Turn<'_>)) {
         let session = self.connection.session_mut();
         match session.filter(|session| session.running_since().is_some()) {
@@ -324,7 +331,8 @@ impl ServerLink {
         }
     }
 
-    /// Sends the reports that need a result of the heuristics. The first membership lets the link connect.
+    /// Sends the reports that need a result of the heuristics. The first membership lets the link
+    /// connect.
     pub(super) fn on_heuristics(&mut self, outcome: Outcome, turn: &mut Turn<'_>) {
         if self.is_running() {
             self.report_outcome(outcome, turn);
@@ -340,7 +348,8 @@ impl ServerLink {
         self.send_first_reports(outcome.result, turn);
     }
 
-    /// Reports a result to a server that knows this node: with the new membership, as a regular result, or both.
+    /// Reports a result to a server that knows this node: with the new membership, as a regular
+    /// result, or both.
     fn report_outcome(&mut self, outcome: Outcome, turn: &mut Turn<'_>) {
         let Some(session) = self.connection.session_mut() else {
             return;
@@ -356,7 +365,8 @@ impl ServerLink {
 
     /// Sends all reports to a server that has just accepted this node. Does nothing before it has.
     ///
-    /// A vote from an earlier connection stays if the server knows leases. Otherwise the node waits for the server's vote.
+    /// A vote from an earlier connection stays if the server knows leases. Otherwise the node waits
+    /// for the server's vote.
     fn send_first_reports(&mut self, result: Heuristics, turn: &mut Turn<'_>) {
         let last_server = self.last_server(turn.local);
         let Some(session) = self.connection.session_mut() else {
@@ -370,7 +380,8 @@ impl ServerLink {
         }
     }
 
-    /// Ends the connection, then connects again or ends the link. See [`Answer::on_disconnect`] for the vote.
+    /// Ends the connection, then connects again or ends the link. See [`Answer::on_disconnect`] for
+    /// the vote.
     pub(super) fn disconnect(&mut self, reason: Reason, turn: &mut Turn<'_>) {
         let config = &turn.local.config;
         // With several servers, the fault of one must not end the daemon.
@@ -391,7 +402,8 @@ impl ServerLink {
             Next::Exit { ok: true } => Some(VoteReason::Shutdown),
             Next::Exit { ok: false } => Some(VoteReason::Failure),
             Next::Retry | Next::GiveUp if self.is_running() => Some(reason.vote_reason()),
-            // The connection has ended before the server could send a vote, so the old reason stays.
+            // The connection has ended before the server could send a vote, so the old reason
+            // stays.
             Next::Retry | Next::GiveUp => None,
         };
         let has_other_way = matches!(
@@ -408,7 +420,8 @@ impl ServerLink {
         self.connection.close(next, urgency, turn);
     }
 
-    /// Connects in place of a link that has just left the same server under another name, and continues its vote.
+    /// Connects in place of a link that has just left the same server under another name, and
+    /// continues its vote.
     pub(super) fn succeed(&mut self, old: &mut Self, turn: &mut Turn<'_>) {
         std::mem::swap(&mut self.answer, &mut old.answer);
         self.last_server.succeed(&old.last_server, turn);
@@ -422,7 +435,8 @@ impl ServerLink {
         self.connection.close(next, Urgency::Low, turn);
     }
 
-    /// Decides what remains of the vote, and says goodbye if nothing does. `why` is the reason to log if the vote changes.
+    /// Decides what remains of the vote, and says goodbye if nothing does. `why` is the reason to
+    /// log if the vote changes.
     fn end_session(&mut self, next: Next, why: Option<VoteReason>, turn: &mut Turn<'_>) {
         self.answer.on_disconnect(next, why, turn);
         if matches!(next, Next::Exit { .. }) {
@@ -440,7 +454,8 @@ impl ServerLink {
         }
     }
 
-    /// Gives up the vote of this server. If it is connected, tells it, and connects again at `retry_at`.
+    /// Gives up the vote of this server. If it is connected, tells it, and connects again at
+    /// `retry_at`.
     pub(super) fn return_vote(&mut self, retry_at: Time, turn: &mut Turn<'_>) {
         self.refuse(VoteReason::TooFewServers, turn);
         if self.connection.is_open() {
@@ -454,7 +469,8 @@ impl ServerLink {
     }
 }
 
-/// Whether the lease of this turn's server is too old for a poll, and a new echo request can renew it.
+/// Whether the lease of this turn's server is too old for a poll, and a new echo request can renew
+/// it.
 pub(super) fn needs_echo(turn: &Turn<'_>) -> bool {
     let grant = turn.grant();
     let limit = turn.guard.limit(turn.server, turn.local);
@@ -465,7 +481,8 @@ pub(super) fn needs_echo(turn: &Turn<'_>) -> bool {
             .is_some_and(|lease| !lease.awaits_echo())
 }
 
-/// Returns why a lease has expired: the server did not reply, or this process was suspended. `None` while it runs.
+/// Returns why a lease has expired: the server did not reply, or this process was suspended. `None`
+/// while it runs.
 fn expiry(lease: &Lease, now: Time) -> Option<Reason> {
     if now < lease.end() {
         None

@@ -1,9 +1,9 @@
 //! Round trips to one server, and whether they need the slow heartbeat.
 //!
 //! A node may poll votequorum only for a short time after it has *sent* an answered request: see
-//! [`vote_times::poll_window`]. On a slow link, every reply would come too late. The node then announces
-//! [`vote_times::slow_heartbeat`], which lengthens both its lease and the wait of the server. The lease grows only when the server
-//! has confirmed that heartbeat.
+//! [`vote_times::poll_window`]. On a slow link, every reply would come too late. The node then
+//! announces [`vote_times::slow_heartbeat`], which lengthens both its lease and the wait of the
+//! server. The lease grows only when the server has confirmed that heartbeat.
 
 use crate::base::{Diagnostic, Millis, Time, vote_times};
 use crate::client::config::ClientConfig;
@@ -22,7 +22,8 @@ enum State {
     Fast,
     /// One late reply may be the end of a stall, which must not delay a failover.
     LateOnce,
-    /// The link counts as slow until a reply is in time after `until`. Every earlier slow lease has ended by then.
+    /// The link counts as slow until a reply is in time after `until`. Every earlier slow lease has
+    /// ended by then.
     Slow { until: Time },
     /// The server does not accept the slow heartbeat.
     Refused,
@@ -44,7 +45,8 @@ impl Pace {
         };
     }
 
-    /// Starts with the slow heartbeat, because the node keeps a vote under a slow lease of an earlier connection.
+    /// Starts with the slow heartbeat, because the node keeps a vote under a slow lease of an
+    /// earlier connection.
     pub(super) fn continue_slow(&mut self, now: Time, config: &ClientConfig) {
         self.state = State::slow(now, config);
     }

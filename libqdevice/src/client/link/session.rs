@@ -1,10 +1,12 @@
 //! Messages after the server has accepted this node: reports, votes and heartbeats.
 //!
 //! The heartbeat has three lengths:
-//! - Short while the cluster is quorate without the device. An isolated node is then detected sooner. By default it is not
-//!   shorter, because an outage beyond the lease stops the service.
-//! - Normal, as in C, while quorum may depend on the vote. Short network failures then do not cost the vote.
-//! - Slow instead of normal, while the replies of the server come too late for a poll. See [`Pace`].
+//! - Short while the cluster is quorate without the device. An isolated node is then detected
+//!   sooner. By default it is not shorter, because an outage beyond the lease stops the service.
+//! - Normal, as in C, while quorum may depend on the vote. Short network failures then do not cost
+//!   the vote.
+//! - Slow instead of normal, while the replies of the server come too late for a poll. See
+//!   [`Pace`].
 //!
 //! [C: qdevice-net-msg-received.c, qdevice-net-echo-request-timer.c, qdevice-net-heuristics.c]
 
@@ -31,7 +33,8 @@ pub(in crate::client) struct Session {
     seq: LastSeq,
     /// Last reported result of the heuristics.
     heuristics: Heuristics,
-    /// Time of the first reports. `None` while they wait for the heuristics. Afterwards the node reports every change.
+    /// Time of the first reports. `None` while they wait for the heuristics. Afterwards the node
+    /// reports every change.
     running_since: Option<Time>,
     /// When the server expects to end the wait after its start.
     waits_until: Diagnostic<Option<Time>>,
@@ -65,7 +68,8 @@ pub(in crate::client) enum News {
     ConnectFailed(LinkFault),
     /// The server has accepted this node. The first reports need a result of the heuristics.
     Accepted,
-    /// The server has refused this node. If that is because it knows the node already, this is the number of its process.
+    /// The server has refused this node. If that is because it knows the node already, this is the
+    /// number of its process.
     Refused {
         duplicate_at: Option<u64>,
     },
@@ -117,7 +121,8 @@ impl Session {
         *self.waits_until
     }
 
-    /// Returns the steady round trip in milliseconds, and the longest one with which the node can cast the vote.
+    /// Returns the steady round trip in milliseconds, and the longest one with which the node can
+    /// cast the vote.
     pub(in crate::client) fn round_trip(&self, config: &ClientConfig) -> (u64, Millis) {
         (self.pace.round_trip(), self.pace.limit(config))
     }
@@ -144,7 +149,8 @@ impl Session {
                     .on_heartbeat_accepted(turn.server, options.heartbeat.and(seq));
                 return Ok(None);
             }
-            // Accepts a vote that arrives before this node has sent its first report. The C client disconnects.
+            // Accepts a vote that arrives before this node has sent its first report. The C client
+            // disconnects.
             Message::VoteInfo(info) => (info.vote, info.ring, info.server_id),
             Message::AskForVoteReply(reply) if is_running => {
                 (reply.vote, reply.ring, reply.server_id)
@@ -156,8 +162,8 @@ impl Session {
                 }
                 *self.waits_until = reply.delay.map(|delay| turn.now.after(delay));
                 let undecided = matches!(reply.vote, Some(Vote::WaitForReply | Vote::AskLater));
-                // The server decides once all nodes have the same configuration. In a split cluster that may never happen, so
-                // the old vote stays. The C client stops casting it.
+                // The server decides once all nodes have the same configuration. In a split cluster
+                // that may never happen, so the old vote stays. The C client stops casting it.
                 let stays = reply.kind == Some(NodeListKind::ChangedConfig) && undecided;
                 let vote = match reply.kind {
                     None => None,
@@ -211,7 +217,8 @@ impl Session {
 
     /// Returns the vote, or [`Vote::NoChange`] if it is for an old ring.
     fn current_vote(&self, vote: Vote, ring: RingId, turn: &mut Turn<'_>) -> Vote {
-        // Before the first reports, the membership may have changed since INIT. The confirmation of a NACK still ends a kept grant.
+        // Before the first reports, the membership may have changed since INIT. The confirmation of
+        // a NACK still ends a kept grant.
         let is_overtaken = self.running_since.is_none()
             && ring != turn.local.membership.ring()
             && vote != Vote::Nack;
@@ -222,7 +229,8 @@ impl Session {
         Vote::NoChange
     }
 
-    /// Keeps the old heartbeat if the server rejects a new one. Any other error ends the connection.
+    /// Keeps the old heartbeat if the server rejects a new one. Any other error ends the
+    /// connection.
     fn on_error(
         &mut self,
         error: ServerError,
@@ -251,7 +259,8 @@ impl Session {
         Ok(None)
     }
 
-    /// Renews the lease, and adapts the heartbeat. At another time, a shorter lease could expire at once.
+    /// Renews the lease, and adapts the heartbeat. At another time, a shorter lease could expire at
+    /// once.
     fn on_echo_reply(
         &mut self,
         seq: Option<u32>,
@@ -270,7 +279,8 @@ impl Session {
         Ok(Some(News::Echo))
     }
 
-    /// Returns the heartbeat that suits the cluster and the round trip. `None` if the current one must stay.
+    /// Returns the heartbeat that suits the cluster and the round trip. `None` if the current one
+    /// must stay.
     fn heartbeat_after_echo(
         &self,
         lease: &Lease,
@@ -289,7 +299,8 @@ impl Session {
             Some(short) if may_shorten && round_trip <= u64::from(short.0) / 4 => Some(short),
             // One late reply does not end the short heartbeat.
             Some(_) if announced < config.heartbeat && !self.pace.is_slow() => None,
-            // The server has refused the heartbeat of a longer timeout. The next change of the cluster asks again.
+            // The server has refused the heartbeat of a longer timeout. The next change of the
+            // cluster asks again.
             None if announced < config.heartbeat && !may_shorten => None,
             Some(_) | None => Some(self.pace.heartbeat(config)),
         }
@@ -297,7 +308,8 @@ impl Session {
 
     /// Ends the short heartbeat if quorum may depend on the device's vote.
     ///
-    /// Call this before reporting a membership, because the server uses the heartbeat for its decision.
+    /// Call this before reporting a membership, because the server uses the heartbeat for its
+    /// decision.
     pub(super) fn lengthen_heartbeat(&mut self, turn: &mut Turn<'_>) {
         let heartbeat = self.pace.heartbeat(&turn.local.config);
         let lease = turn.grant().connection_lease();
@@ -328,7 +340,8 @@ impl Session {
         }
     }
 
-    /// Tells the server that the vote is withdrawn. It can then give the vote to other nodes without a delay.
+    /// Tells the server that the vote is withdrawn. It can then give the vote to other nodes
+    /// without a delay.
     pub(super) fn send_goodbye(&mut self, turn: &mut Turn<'_>) {
         if !self.server.lease {
             return;
@@ -338,7 +351,8 @@ impl Session {
         }
     }
 
-    /// Tells the server that the process ends, so that it does not suspect a firewall when the connection closes.
+    /// Tells the server that the process ends, so that it does not suspect a firewall when the
+    /// connection closes.
     pub(super) fn announce_end(&mut self, turn: &mut Turn<'_>) {
         if self.server.lease {
             let farewell = turn.guard.announce_end(turn.server, self.seq.next());
@@ -463,7 +477,8 @@ pub(super) fn server_error(error: ServerError) -> Reason {
     error.error.map_or(missing, Reason::ServerError)
 }
 
-/// Sequence number of the last message, counted across connections. Echo requests have numbers of their own.
+/// Sequence number of the last message, counted across connections. Echo requests have numbers of
+/// their own.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) struct LastSeq(pub(super) u32);
 

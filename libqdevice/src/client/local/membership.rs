@@ -16,8 +16,9 @@ pub(in crate::client) struct Membership {
     pub(in crate::client) running: RunningVotes,
     /// Whether votequorum has reported that it is not waiting for all nodes.
     ///
-    /// This can be true even on an inquorate node. When the members withdraw their votes one after another, the last member still sends a
-    /// message with the "quorate" flag. Receiving that flag ends `wait_for_all` on the other members.
+    /// This can be true even on an inquorate node. When the members withdraw their votes one after
+    /// another, the last member still sends a message with the "quorate" flag. Receiving that flag
+    /// ends `wait_for_all` on the other members.
     /// [C: `message_handler_req_exec_votequorum_nodeinfo` in exec/votequorum.c]
     pub(in crate::client) has_ended_wait: bool,
 }
@@ -35,7 +36,8 @@ impl Membership {
 
     /// Whether the members can be quorate with the vote of the device.
     ///
-    /// While `wait_for_all` is blocking quorum, this requires all expected votes rather than a majority.
+    /// While `wait_for_all` is blocking quorum, this requires all expected votes rather than a
+    /// majority.
     pub(in crate::client) fn can_use_vote(&self, votes: &ConfiguredVotes) -> bool {
         let (with_device, quorum) = self.votes_and_quorum(votes);
         if self.is_waiting_for_all() {
@@ -45,7 +47,8 @@ impl Membership {
         }
     }
 
-    /// Whether the members and the device together have enough votes for quorum, ignoring `wait_for_all`.
+    /// Whether the members and the device together have enough votes for quorum, ignoring
+    /// `wait_for_all`.
     pub(in crate::client) fn has_quorum_with_vote(&self, votes: &ConfiguredVotes) -> bool {
         let (with_device, quorum) = self.votes_and_quorum(votes);
         with_device >= quorum
@@ -53,15 +56,16 @@ impl Membership {
 
     /// Whether `wait_for_all` is blocking quorum.
     ///
-    /// An inquorate node starts waiting again in every new ring, but cmap is only updated once the ring has formed. The state from cmap is
-    /// therefore ignored while a ring is forming.
+    /// An inquorate node starts waiting again in every new ring, but cmap is only updated once the
+    /// ring has formed. The state from cmap is therefore ignored while a ring is forming.
     fn is_waiting_for_all(&self) -> bool {
         self.running.wait_for_all == WaitForAll::Yes
             && self.quorate == Quorate::No
             && (self.forming || !self.has_ended_wait)
     }
 
-    /// Returns the combined votes of the members and the device, and the number of votes needed for quorum.
+    /// Returns the combined votes of the members and the device, and the number of votes needed for
+    /// quorum.
     pub(in crate::client) fn votes_and_quorum(&self, votes: &ConfiguredVotes) -> (u64, u64) {
         let device = votes.device_votes().max(self.running.device_votes.into());
         (votes.votes_of(self.nodes.ids()) + device, self.quorum())

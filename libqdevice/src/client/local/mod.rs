@@ -9,7 +9,8 @@ use crate::vote::WaitForAll;
 use membership::Membership;
 use running_votes::RunningVotes;
 
-/// Configuration and corosync state of this node. The guard and the policy read it, but only the `node` module changes it.
+/// Configuration and corosync state of this node. The guard and the policy read it, but only the
+/// `node` module changes it.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Local {
     pub(super) config: ClientConfig,
@@ -22,8 +23,8 @@ pub struct Local {
     pub(super) agreed: Option<Agreed>,
     /// Whether the node still waits for the others after `join`.
     pub(super) is_joining: bool,
-    /// Whether the node is reporting that it cannot reach a majority of its servers. This flag is only sent to the servers, and does not affect
-    /// polls.
+    /// Whether the node is reporting that it cannot reach a majority of its servers. This flag is
+    /// only sent to the servers, and does not affect polls.
     pub(super) lacks_servers: bool,
     /// Whether sbd was running without a disk when the current ring began.
     pub(super) has_diskless_sbd: bool,
@@ -36,7 +37,8 @@ pub struct Agreed {
     pub longest_heartbeat: Millis,
     /// Whether the nodes have agreed on a set of arbiters.
     pub on_servers: bool,
-    /// Whether all configured nodes take part in the agreement. This is never true if the cluster contains a C node.
+    /// Whether all configured nodes take part in the agreement. This is never true if the cluster
+    /// contains a C node.
     pub with_all_nodes: bool,
     /// Whether every configured node has announced that it is running with `wait_for_all`.
     pub all_wait_for_all: bool,
@@ -91,7 +93,8 @@ impl Local {
         self.agreed = agreed;
     }
 
-    /// Whether the nodes have agreed on their arbiters. If not, the node accepts any server that answers under a configured name.
+    /// Whether the nodes have agreed on their arbiters. If not, the node accepts any server that
+    /// answers under a configured name.
     pub(super) fn has_agreed_servers(&self) -> bool {
         self.agreed.is_some_and(|agreed| agreed.on_servers)
     }
@@ -103,8 +106,9 @@ impl Local {
             .count()
     }
 
-    /// Whether the algorithm and the current quorum state allow the node to keep its vote without a lease. The guard also requires a proof that
-    /// no other partition can become quorate, which is not checked here.
+    /// Whether the algorithm and the current quorum state allow the node to keep its vote without a
+    /// lease. The guard also requires a proof that no other partition can become quorate, which is
+    /// not checked here.
     pub(super) fn may_keep_vote(&self) -> bool {
         self.algorithm_keeps_vote(self.membership.running.wait_for_all)
     }
@@ -114,11 +118,13 @@ impl Local {
         strategy.vote_when_disconnected(self.membership.quorate, wait_for_all) == Vote::NoChange
     }
 
-    /// Whether this node can only regain quorum with all other nodes present, even if it has the device's vote. This must be true both now and
-    /// after a restart of corosync with the current corosync.conf.
+    /// Whether this node can only regain quorum with all other nodes present, even if it has the
+    /// device's vote. This must be true both now and after a restart of corosync with the current
+    /// corosync.conf.
     ///
-    /// Also requires that `sync_timeout` is at most three times `timeout`. A node whose daemon is dead keeps its old quorum for `sync_timeout`,
-    /// and that quorum must end before the server stops withholding the vote.
+    /// Also requires that `sync_timeout` is at most three times `timeout`. A node whose daemon is
+    /// dead keeps its old quorum for `sync_timeout`, and that quorum must end before the server
+    /// stops withholding the vote.
     pub(super) fn waits_for_all(&self) -> bool {
         let running = self.membership.running;
         running.wait_for_all == WaitForAll::Yes
@@ -130,8 +136,8 @@ impl Local {
 
     /// Whether this node must withhold the vote for one of these reasons:
     ///
-    /// - The absent nodes could be quorate without the vote, which no server can prevent. The check allows for absent nodes that have restarted
-    ///   and now expect fewer votes than this node.
+    /// - The absent nodes could be quorate without the vote, which no server can prevent. The check
+    ///   allows for absent nodes that have restarted and now expect fewer votes than this node.
     /// - This node is still joining, and does not know yet which arbiters the other nodes use.
     pub(super) fn withholds_vote(&self) -> bool {
         self.is_joining || self.are_absent_quorate()
@@ -143,7 +149,8 @@ impl Local {
             && self.votes.are_absent_quorate(|node| members.contains(node))
     }
 
-    /// Returns how long an absent node may keep casting the vote after the last reply from its arbiter.
+    /// Returns how long an absent node may keep casting the vote after the last reply from its
+    /// arbiter.
     pub(super) fn longest_vote(&self) -> Millis {
         match self.agreed {
             Some(agreed) if agreed.with_all_nodes => {
@@ -155,12 +162,14 @@ impl Local {
         }
     }
 
-    /// Whether withdrawing the vote would make the node lose quorum. If not, a new ring gains nothing by waiting for a server's decision.
+    /// Whether withdrawing the vote would make the node lose quorum. If not, a new ring gains
+    /// nothing by waiting for a server's decision.
     pub(super) fn is_quorum_at_stake(&self) -> bool {
         self.membership.quorate == Quorate::Yes && self.needs_device()
     }
 
-    /// Whether the ring's members are quorate without the device's vote, and will remain so if votequorum raises the expected votes for this ring.
+    /// Whether the ring's members are quorate without the device's vote, and will remain so if
+    /// votequorum raises the expected votes for this ring.
     pub(super) fn is_surely_quorate(&self) -> bool {
         let votes = self.votes.votes_of(self.membership.nodes.ids());
         !self.needs_device() && self.votes.is_quorate_without_device(votes)
@@ -171,23 +180,26 @@ impl Local {
         self.membership.needs_device(&self.votes)
     }
 
-    /// Whether this node still reports quorum to its applications, and may need the device's vote for that quorum.
+    /// Whether this node still reports quorum to its applications, and may need the device's vote
+    /// for that quorum.
     ///
-    /// Applications only learn of a lost quorum from a quorum notification. votequorum cannot send a notification while the token is lost or a
-    /// ring is forming.
+    /// Applications only learn of a lost quorum from a quorum notification. votequorum cannot send
+    /// a notification while the token is lost or a ring is forming.
     pub(super) fn claims_quorum_by_vote(&self) -> bool {
         self.membership.quorate == Quorate::Yes && (self.membership.forming || self.needs_device())
     }
 
     /// Whether all configured nodes are in the ring, and have enough votes without the device.
     ///
-    /// Such a ring need not wait for the servers' decision. A ring with absent nodes waits for a while even if it does not need the vote, which
-    /// gives the absent nodes time to lose their old quorum.
+    /// Such a ring need not wait for the servers' decision. A ring with absent nodes waits for a
+    /// while even if it does not need the vote, which gives the absent nodes time to lose their old
+    /// quorum.
     pub(super) fn needs_no_decision(&self) -> bool {
         !self.needs_device() && self.absent_nodes() == 0
     }
 
-    /// Whether all configured nodes are members, and the partition is quorate without the device's vote.
+    /// Whether all configured nodes are members, and the partition is quorate without the device's
+    /// vote.
     pub(super) fn is_quorate_without_device(&self) -> bool {
         let membership = &self.membership;
         !membership.forming && membership.quorate == Quorate::Yes && self.needs_no_decision()

@@ -1,4 +1,5 @@
-//! Handles the events that the node receives from corosync. [C: qdevice-votequorum.c, qdevice-cmap.c]
+//! Handles the events that the node receives from corosync. [C: qdevice-votequorum.c,
+//! qdevice-cmap.c]
 
 use super::Node;
 use crate::base::{NodeList, Quorate, RingId, Time};
@@ -41,7 +42,8 @@ impl Node {
                 local.membership.running.expected_votes = votes;
                 let turn = &mut self.shared.turn(now, output);
                 parts.servers.each(turn, ServerLink::lengthen_heartbeat);
-                // Zero votes may mean that the device was removed from corosync.conf, which the following reload event handles.
+                // Zero votes may mean that the device was removed from corosync.conf, which the
+                // following reload event handles.
                 if !matches!(checked, Err(StrategyFault::DeviceVotes { votes: 0, .. })) {
                     checked?;
                 }

@@ -1,4 +1,5 @@
-//! The node's state machine, which passes each event to the guard and the other components and then lets the guard decide on the poll.
+//! The node's state machine, which passes each event to the guard and the other components and then
+//! lets the guard decide on the poll.
 
 mod corosync;
 mod routing;
@@ -19,17 +20,19 @@ use routing::{End, Parts};
 
 /// State machine of one cluster node, including the links to its servers.
 ///
-/// Pass events to [`handle`](Self::handle), [`handle_link`](Self::handle_link) and [`handle_timeout`](Self::handle_timeout), and perform the
-/// resulting actions in order. Each action is paired with the index of its server. The index is 0 if the action does not concern a particular
-/// server.
+/// Pass events to [`handle`](Self::handle), [`handle_link`](Self::handle_link) and
+/// [`handle_timeout`](Self::handle_timeout), and perform the resulting actions in order. Each
+/// action is paired with the index of its server. The index is 0 if the action does not concern a
+/// particular server.
 ///
-/// The first [`Corosync::Membership`](super::Corosync::Membership) makes the node connect. After [`Action::Exit`](super::Action::Exit)
-/// all events are ignored.
+/// The first [`Corosync::Membership`](super::Corosync::Membership) makes the node connect. After
+/// [`Action::Exit`](super::Action::Exit) all events are ignored.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Node {
     shared: Shared,
     parts: Parts,
-    /// State inherited from the previous daemon. The node needs this state when the first membership arrives.
+    /// State inherited from the previous daemon. The node needs this state when the first
+    /// membership arrives.
     start: StartFacts,
     refuses_old_vote: bool,
 }
@@ -41,25 +44,30 @@ pub struct StartFacts {
     pub expected_votes: u32,
     /// Votes of the configured nodes.
     pub facts: VoteFacts,
-    /// Id of the server that last arbitrated the cluster, as saved by [`Action::RememberServer`](super::Action::RememberServer).
+    /// Id of the server that last arbitrated the cluster, as saved by
+    /// [`Action::RememberServer`](super::Action::RememberServer).
     ///
-    /// This is `None` if no id was saved, and [`OTHER_SERVER`](super::OTHER_SERVER) if the saved server is no longer configured.
+    /// This is `None` if no id was saved, and [`OTHER_SERVER`](super::OTHER_SERVER) if the saved
+    /// server is no longer configured.
     pub last_server: Option<u64>,
-    /// Whether a vote cast by the previous daemon is still in effect in votequorum, for example because that daemon was killed.
+    /// Whether a vote cast by the previous daemon is still in effect in votequorum, for example
+    /// because that daemon was killed.
     pub has_old_vote: bool,
-    /// Vote that the last daemon has left in votequorum, from [`Action::LeaveVote`](super::Action::LeaveVote).
+    /// Vote that the last daemon has left in votequorum, from
+    /// [`Action::LeaveVote`](super::Action::LeaveVote).
     pub left_vote: Option<LeftVote>,
 }
 
 impl Node {
     /// Creates a node with a link to each configured server. The node has no membership yet.
     ///
-    /// `last_server` looks up [`StartFacts::last_server`] for a host name. `seed` must be a random number, and is used to randomise delays and
-    /// to identify this process.
+    /// `last_server` looks up [`StartFacts::last_server`] for a host name. `seed` must be a random
+    /// number, and is used to randomise delays and to identify this process.
     ///
     /// # Errors
     ///
-    /// Fails if the algorithm does not support the cluster's configuration. The daemon must then log the error and exit.
+    /// Fails if the algorithm does not support the cluster's configuration. The daemon must then
+    /// log the error and exit.
     pub fn new(
         config: ClientConfig,
         start: StartFacts,
@@ -90,8 +98,9 @@ impl Node {
 
     /// Enables the agreement on arbiters.
     ///
-    /// `stored` is the state saved by the last [`Action::StoreAgreement`](super::Action::StoreAgreement). `number` is the initial announcement
-    /// number, for which the caller passes the current time in any unit.
+    /// `stored` is the state saved by the last
+    /// [`Action::StoreAgreement`](super::Action::StoreAgreement). `number` is the initial
+    /// announcement number, for which the caller passes the current time in any unit.
     #[must_use]
     pub fn agreeing(mut self, stored: StoredAgreement, number: u64) -> Self {
         let mut agreeing = Agreeing::new(self.shared.local.config.node, number, stored);
@@ -108,9 +117,11 @@ impl Node {
 
     /// Keeps the node from voting until all nodes use the same arbiters.
     ///
-    /// Call this if [`JOINING_FILE`](crate::client::JOINING_FILE) exists. Call [`agreeing`](Self::agreeing) first, or the node will wait forever.
+    /// Call this if [`JOINING_FILE`](crate::client::JOINING_FILE) exists. Call
+    /// [`agreeing`](Self::agreeing) first, or the node will wait forever.
     ///
-    /// If no agreement is stored, the node does not inherit the previous daemon's vote, because that daemon may have used different arbiters.
+    /// If no agreement is stored, the node does not inherit the previous daemon's vote, because
+    /// that daemon may have used different arbiters.
     #[must_use]
     pub fn joining(mut self) -> Self {
         self.shared.local.is_joining = true;
@@ -123,25 +134,30 @@ impl Node {
 
     /// Whether the previous daemon has left a vote in votequorum that must be cleared.
     ///
-    /// If so, the caller must register the device again before passing the first event to the node. Registering again clears the vote without a poll.
+    /// If so, the caller must register the device again before passing the first event to the node.
+    /// Registering again clears the vote without a poll.
     pub const fn refuses_old_vote(&self) -> bool {
         self.refuses_old_vote
     }
 
-    /// Records whether sbd is running on this node without a disk. Call this before each [`Corosync::Membership`](super::Corosync::Membership).
+    /// Records whether sbd is running on this node without a disk. Call this before each
+    /// [`Corosync::Membership`](super::Corosync::Membership).
     ///
-    /// Beside such an sbd, a new ring waits for the servers' decision without a time limit, even if it is quorate without the vote.
-    /// A ring of one node also waits as long as a larger one before it confirms a NACK.
+    /// Beside such an sbd, a new ring waits for the servers' decision without a time limit, even if
+    /// it is quorate without the vote. A ring of one node also waits as long as a larger one before
+    /// it confirms a NACK.
     pub const fn set_diskless_sbd(&mut self, is_running: bool) {
         self.shared.local.has_diskless_sbd = is_running;
     }
 
-    /// Returns the current configuration, including changes made by reloads. The `host` field contains only the first server.
+    /// Returns the current configuration, including changes made by reloads. The `host` field
+    /// contains only the first server.
     pub const fn config(&self) -> &ClientConfig {
         &self.shared.local.config
     }
 
-    /// Returns the host names of all servers, in index order. This includes servers that are in the agreement but not in corosync.conf.
+    /// Returns the host names of all servers, in index order. This includes servers that are in the
+    /// agreement but not in corosync.conf.
     pub fn hosts(&self) -> impl Iterator<Item = &str> {
         self.parts.servers.iter().map(ServerLink::host)
     }
@@ -179,7 +195,8 @@ impl Node {
         });
     }
 
-    /// Handles an event that concerns the whole node. An [`Event::Link`] is applied to the first server.
+    /// Handles an event that concerns the whole node. An [`Event::Link`] is applied to the first
+    /// server.
     pub fn handle(&mut self, now: Time, event: Event, out: &mut Actions) {
         self.call(now, out, |node, output| {
             let parts = &mut node.parts;
@@ -215,7 +232,8 @@ impl Node {
         });
     }
 
-    /// Processes one event. This expires leases, calls `route` to handle the event, updates the arbiters, and decides how to poll votequorum.
+    /// Processes one event. This expires leases, calls `route` to handle the event, updates the
+    /// arbiters, and decides how to poll votequorum.
     fn call(
         &mut self,
         now: Time,
@@ -275,7 +293,8 @@ impl Node {
             .avoid_c_servers(&mut self.parts.servers, turn);
     }
 
-    /// Notifies the connected servers when the node loses or regains contact with a majority of all servers.
+    /// Notifies the connected servers when the node loses or regains contact with a majority of all
+    /// servers.
     fn update_reach(&mut self, now: Time, output: &mut Output) {
         if !self.shared.local.config.has_several_servers {
             return;
@@ -299,7 +318,8 @@ impl Node {
 
     fn note_several_servers(&mut self) {
         let Shared { local, guard, .. } = &mut self.shared;
-        // The last condition covers a single host name that now leads to a different server than the agreed one.
+        // The last condition covers a single host name that now leads to a different server than
+        // the agreed one.
         local.config.has_several_servers = local.config.has_several_servers
             || self.parts.servers.len() > 1
             || !self.parts.quorum(guard).suffice(|_| true);

@@ -20,7 +20,8 @@ use crate::client::reason::Reason;
 pub(super) struct Parts {
     pub(super) heuristics: Runs,
     pub(super) servers: Servers,
-    /// `None` if the agreement is disabled, in which case the node uses the servers in its corosync.conf.
+    /// `None` if the agreement is disabled, in which case the node uses the servers in its
+    /// corosync.conf.
     pub(super) agreeing: Option<Agreeing>,
     pub(super) take_over: TakeOver,
     pub(super) joining: Joining,
@@ -35,7 +36,8 @@ pub(super) struct Parts {
 pub(super) enum End {
     /// The node closes all connections.
     Disconnect(Reason),
-    /// The vote has been left in votequorum for the next daemon, so this process must not poll again.
+    /// The vote has been left in votequorum for the next daemon, so this process must not poll
+    /// again.
     VoteLeft,
 }
 
@@ -107,12 +109,14 @@ impl Parts {
         match news {
             News::Accepted => {
                 self.servers.on_init_reply(None, &mut turn.of(server));
-                // This must happen before the first reports, which would trigger a decision by the server.
+                // This must happen before the first reports, which would trigger a decision by the
+                // server.
                 self.joining.avoid_c_servers(&mut self.servers, turn);
                 let has_kept_vote =
                     turn.is_backed_by(server) && turn.guard.grant(server).earlier_lease().is_some();
                 let outcome = match self.heuristics.last_outcome() {
-                    // Reuse the last result, because a kept vote is only renewed by the first report and may expire during a new run.
+                    // Reuse the last result, because a kept vote is only renewed by the first
+                    // report and may expire during a new run.
                     Some(last) if has_kept_vote => Some(last),
                     Some(_) | None => self.heuristics.request(Purpose::Connect, turn),
                 };
@@ -151,7 +155,8 @@ impl Parts {
                 }
             }
             News::Echo => {
-                // While this reply was under way, the leases of nearer servers may have become too old for a poll.
+                // While this reply was under way, the leases of nearer servers may have become too
+                // old for a poll.
                 let has_missed_poll = !voter::has_cast_recently(turn)
                     && (0..self.servers.len()).any(|other| needs_echo(&turn.of(other)));
                 if has_missed_poll || needs_echo(&turn.of(server)) {
@@ -184,8 +189,9 @@ impl Parts {
 
     /// Sends echo requests on all links at once.
     ///
-    /// To cast the vote, the node needs recent replies from a majority of the servers. With staggered requests and a short timeout, one reply
-    /// could already be too old by the time the next arrives.
+    /// To cast the vote, the node needs recent replies from a majority of the servers. With
+    /// staggered requests and a short timeout, one reply could already be too old by the time the
+    /// next arrives.
     fn send_echoes(&mut self, turn: &mut Turn<'_>) {
         self.servers.each(turn, ServerLink::send_echo);
     }
@@ -211,8 +217,8 @@ impl Parts {
         }
     }
 
-    /// Prepares for a restart by leaving the vote in votequorum for the next daemon. If too few leases will last until that vote times out, the
-    /// node shuts down normally instead.
+    /// Prepares for a restart by leaving the vote in votequorum for the next daemon. If too few
+    /// leases will last until that vote times out, the node shuts down normally instead.
     pub(super) fn restart(&mut self, turn: &mut Turn<'_>) -> End {
         let quorum = self.quorum(turn.guard);
         let Some(left) = turn
@@ -252,7 +258,8 @@ impl Parts {
         }
     }
 
-    /// Ends and logs the grants that are no longer valid. Then lets the guard decide how to poll votequorum, and records the decision.
+    /// Ends and logs the grants that are no longer valid. Then lets the guard decide how to poll
+    /// votequorum, and records the decision.
     pub(super) fn vote(&mut self, turn: &mut Turn<'_>) {
         self.servers.each(turn, ServerLink::expire);
         let quorum = self.quorum(turn.guard);

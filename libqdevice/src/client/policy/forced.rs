@@ -1,6 +1,8 @@
-//! The forced vote: an administrator has confirmed that the absent nodes are off, and no arbiter can say so.
+//! The forced vote: an administrator has confirmed that the absent nodes are off, and no arbiter
+//! can say so.
 //!
-//! It is not stored, and holds for one ring. So there is nothing to undo. The guard decides when it backs the vote.
+//! It is not stored, and holds for one ring. So there is nothing to undo. The guard decides when it
+//! backs the vote.
 
 use crate::base::{Quorate, RingId};
 use crate::client::arbiters::Servers;
@@ -28,7 +30,8 @@ enum Phase {
     Cast,
 }
 
-/// Checks whether an administrator may force the vote. Returns the ring for which the order would hold.
+/// Checks whether an administrator may force the vote. Returns the ring for which the order would
+/// hold.
 pub(in crate::client) fn check(
     local: &Local,
     servers: &Servers,
@@ -95,7 +98,8 @@ impl Forced {
         )
     }
 
-    /// Ends the order or takes its next step. Call this after the links have handled an event, and before the voter decides.
+    /// Ends the order or takes its next step. Call this after the links have handled an event, and
+    /// before the voter decides.
     pub(in crate::client) fn update(
         &mut self,
         servers: &Servers,

@@ -46,12 +46,15 @@ pub(in crate::client) struct Runs {
 }
 
 impl Runs {
-    /// Requests a result. A new membership cancels an active run, which then serves its purposes too.
+    /// Requests a result. A new membership cancels an active run, which then serves its purposes
+    /// too.
     ///
-    /// Other requests wait for an active run. Otherwise a server that keeps disconnecting could prevent any result.
+    /// Other requests wait for an active run. Otherwise a server that keeps disconnecting could
+    /// prevent any result.
     ///
-    /// Returns the result if it is known at once: heuristics are off, or the last regular run was slow. Waiting again would
-    /// only delay the vote, so the run counts as failed. If the commands have recovered, that is the result of a regular run.
+    /// Returns the result if it is known at once: heuristics are off, or the last regular run was
+    /// slow. Waiting again would only delay the vote, so the run counts as failed. If the commands
+    /// have recovered, that is the result of a regular run.
     pub(in crate::client) fn request(
         &mut self,
         purpose: Purpose,
@@ -82,7 +85,8 @@ impl Runs {
         Some(self.finish(&purposes, Heuristics::Fail, turn))
     }
 
-    /// Returns the result of the last run. `None` before the first one, and while a membership waits for a new one.
+    /// Returns the result of the last run. `None` before the first one, and while a membership
+    /// waits for a new one.
     pub(in crate::client) fn last_outcome(&self) -> Option<Outcome> {
         if self.results.is_empty() || self.awaited.contains(&Purpose::Membership) {
             return None;
@@ -156,7 +160,8 @@ impl Runs {
         }
     }
 
-    /// Starts the regular run if it is due. If another run is active, schedules the next one instead.
+    /// Starts the regular run if it is due. If another run is active, schedules the next one
+    /// instead.
     pub(in crate::client) fn on_timeout(&mut self, turn: &mut Turn<'_>) {
         if turn.timers.take_expired(Timer::RegularHeuristics, turn.now) && !self.start_regular(turn)
         {
@@ -164,7 +169,8 @@ impl Runs {
         }
     }
 
-    /// Starts a regular run. Returns false if heuristics are off, if a run is active, or before the first membership.
+    /// Starts a regular run. Returns false if heuristics are off, if a run is active, or before the
+    /// first membership.
     pub(in crate::client) fn start_regular(&mut self, turn: &mut Turn<'_>) -> bool {
         let is_on = turn.local.config.heuristics.mode != HeuristicsMode::Off;
         let may_start = is_on && self.run > 0 && self.awaited.is_empty();
@@ -174,7 +180,8 @@ impl Runs {
         may_start
     }
 
-    /// Repeats the current run, because a reload has changed the commands. Returns its result if heuristics are now off.
+    /// Repeats the current run, because a reload has changed the commands. Returns its result if
+    /// heuristics are now off.
     pub(in crate::client) fn on_new_commands(&mut self, turn: &mut Turn<'_>) -> Option<Outcome> {
         self.is_slow = false;
         let purpose = *self.awaited.first()?;

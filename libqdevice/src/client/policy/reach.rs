@@ -1,7 +1,7 @@
 //! Decides when a node tells its arbiters that it reaches too few of them to use the vote.
 //!
-//! The arbiters do not know of each other. Without this report, one of them may choose a partition that cannot get a majority,
-//! and so deny it to a partition that could.
+//! The arbiters do not know of each other. Without this report, one of them may choose a partition
+//! that cannot get a majority, and so deny it to a partition that could.
 
 use crate::base::{Millis, Quorate, vote_times};
 use crate::client::arbiters::Servers;
@@ -12,9 +12,11 @@ use crate::client::guard::Quorum;
 /// The state of the current ring, as far as the report depends on it.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
 pub(in crate::client) struct Reach {
-    /// Whether the ring has never been quorate. Otherwise the report could move a service after a short outage of the arbiters.
+    /// Whether the ring has never been quorate. Otherwise the report could move a service after a
+    /// short outage of the arbiters.
     ///
-    /// False in the first ring of a daemon, which may have inherited the vote and has not connected yet.
+    /// False in the first ring of a daemon, which may have inherited the vote and has not connected
+    /// yet.
     is_unserved: bool,
 }
 
@@ -33,10 +35,11 @@ impl Reach {
 
     /// Returns whether the node reports too few arbiters from now on.
     ///
-    /// When an arbiter fails or returns, the partitions notice that at different times. The vote must not move just for that
-    /// reason, so a change that could move it is delayed: a gain in a partition that the arbiters have refused, and a loss in any other.
-    /// A partition that is still waiting for their decision reports a gain at once and a loss soon, or they would decide on outdated
-    /// information.
+    /// When an arbiter fails or returns, the partitions notice that at different times. The vote
+    /// must not move just for that reason, so a change that could move it is delayed: a gain in a
+    /// partition that the arbiters have refused, and a loss in any other. A partition that is still
+    /// waiting for their decision reports a gain at once and a loss soon, or they would decide on
+    /// outdated information.
     pub(in crate::client) fn update(
         &mut self,
         servers: &Servers,
@@ -73,7 +76,8 @@ impl Reach {
 
 /// Whether the ring needs the vote, and the node reaches no majority of several arbiters.
 ///
-/// If all arbiters are late, the node's own path has probably stalled. It then relies on its leases, as it would with a single arbiter.
+/// If all arbiters are late, the node's own path has probably stalled. It then relies on its
+/// leases, as it would with a single arbiter.
 fn reaches_too_few(servers: &Servers, quorum: &Quorum, turn: &Turn<'_>) -> bool {
     let (answering, all) = quorum.tally(|server| is_answering(servers, server, turn));
     let (connected, _) = quorum.tally(|server| servers[server].session().is_some());
@@ -81,7 +85,8 @@ fn reaches_too_few(servers: &Servers, quorum: &Quorum, turn: &Turn<'_>) -> bool 
     all > 1 && reached <= all / 2 && turn.local.needs_device()
 }
 
-/// Whether an arbiter is connected and has not missed an echo. Its lease would end only after the others have decided.
+/// Whether an arbiter is connected and has not missed an echo. Its lease would end only after the
+/// others have decided.
 fn is_answering(servers: &Servers, server: usize, turn: &Turn<'_>) -> bool {
     let lease = turn.guard.grant(server).connection_lease();
     let (Some(session), Some(lease)) = (servers[server].session(), lease) else {
@@ -98,5 +103,6 @@ fn is_answering(servers: &Servers, server: usize, turn: &Turn<'_>) -> bool {
 /// Time within which all partitions normally notice that an arbiter has failed or returned.
 const DELAY: Millis = Millis(5_000);
 
-/// Time within which the connections to all arbiters recover from a stall, because TCP retransmits at least once a second.
+/// Time within which the connections to all arbiters recover from a stall, because TCP retransmits
+/// at least once a second.
 const BRIEF_DELAY: Millis = Millis(1_000);

@@ -1,6 +1,7 @@
 //! When the node asks the guard for a poll.
 //!
-//! This is policy: it keeps the vote without a gap, and does not let corosync wait in vain. [C: qdevice-net-cast-vote-timer.c]
+//! This is policy: it keeps the vote without a gap, and does not let corosync wait in vain. [C:
+//! qdevice-net-cast-vote-timer.c]
 
 use crate::base::{Millis, Time, vote_times};
 use crate::client::arbiters::Servers;
@@ -13,17 +14,20 @@ use crate::vote::WaitForAll;
 /// Schedule of the polls.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
 pub(in crate::client) struct Voter {
-    /// Latest time for a poll in favour, as far as it was known at the last poll. `None` if that was against, or by the last daemon.
+    /// Latest time for a poll in favour, as far as it was known at the last poll. `None` if that
+    /// was against, or by the last daemon.
     limit: Option<Time>,
     /// When to repeat the last poll.
     again_at: Time,
-    /// Whether votequorum has rejected the last withdrawal, because it was already in the next ring.
+    /// Whether votequorum has rejected the last withdrawal, because it was already in the next
+    /// ring.
     has_missed_withdrawal: bool,
     /// When a ring that needs no vote stops waiting for the servers, or a new daemon stops
-    /// [doubting](crate::client::guard::Proof::doubts_quorum) its quorum and withdraws the vote. `None` in other rings, and once the vote is cast.
+    /// [doubting](crate::client::guard::Proof::doubts_quorum) its quorum and withdraws the vote.
+    /// `None` in other rings, and once the vote is cast.
     wait_ends_at: Option<Time>,
-    /// When a majority first waited for its absent nodes since the vote was last cast. Later rings do not restart that wait, because after
-    /// a broken link each of them lasts only a few seconds.
+    /// When a majority first waited for its absent nodes since the vote was last cast. Later rings
+    /// do not restart that wait, because after a broken link each of them lasts only a few seconds.
     majority_waits_since: Option<Time>,
 }
 
@@ -64,15 +68,17 @@ impl Voter {
         let local = turn.local;
         // corosync does not wait for a daemon that has never polled.
         let is_awaited = turn.guard.polls().last().is_some();
-        // With `wait_for_all`, a ring without the vote may not survive the next failure. Its members would lose quorum for an instant, or
-        // take over the wait of a new member, and then need all nodes.
+        // With `wait_for_all`, a ring without the vote may not survive the next failure. Its
+        // members would lose quorum for an instant, or take over the wait of a new member, and then
+        // need all nodes.
         let may_form = local.membership.running.wait_for_all == WaitForAll::No;
         self.wait_ends_at = if !is_awaited || !may_form {
             None
         } else if local.needs_no_decision() {
             Some(turn.now.after(COMPLETE_RING_WAIT))
         } else if local.is_surely_quorate() && !local.has_diskless_sbd {
-            // Diskless SBD does not reset an absent node that still claims quorum, so its peers wait for as long as the servers do.
+            // Diskless SBD does not reset an absent node that still claims quorum, so its peers
+            // wait for as long as the servers do.
             let since = self.majority_waits_since.get_or_insert(turn.now);
             Some(since.after(majority_wait(&local.config)))
         } else {
@@ -82,8 +88,9 @@ impl Voter {
 
     /// Repeats the poll after a quorum notification, and a withdrawal once more soon after.
     ///
-    /// After a token loss, delayed `nodeinfo` messages can make votequorum restore an old vote. Two partitions could then be
-    /// quorate until the next regular poll. Such a message may arrive later and cause no notification on this node. [C:
+    /// After a token loss, delayed `nodeinfo` messages can make votequorum restore an old vote. Two
+    /// partitions could then be quorate until the next regular poll. Such a message may arrive
+    /// later and cause no notification on this node. [C:
     /// `message_handler_req_exec_votequorum_nodeinfo` in exec/votequorum.c]
     pub(in crate::client) fn on_quorum(&mut self, turn: &mut Turn<'_>) {
         repeat_poll(turn);
@@ -101,7 +108,8 @@ impl Voter {
 
     /// Handles a poll that votequorum has rejected, because it is in another ring.
     ///
-    /// corosync claims the quorum of the old vote until the node polls in that ring. So a withdrawal is repeated there.
+    /// corosync claims the quorum of the old vote until the node polls in that ring. So a
+    /// withdrawal is repeated there.
     pub(in crate::client) fn on_old_ring(&mut self, turn: &mut Turn<'_>) {
         turn.guard.on_old_ring();
         self.has_missed_withdrawal = matches!(turn.guard.polls().last(), Some((_, false)));
@@ -202,7 +210,8 @@ impl Voter {
         }
     }
 
-    /// Returns the poll for a choice. There is none if it would only repeat the last one without need.
+    /// Returns the poll for a choice. There is none if it would only repeat the last one without
+    /// need.
     fn wish(&self, choice: Choice, limit: Option<Time>, turn: &Turn<'_>) -> Wish {
         let polls = turn.guard.polls();
         // A confirmation depends on the result of a poll.
@@ -216,7 +225,8 @@ impl Voter {
         }
     }
 
-    /// Whether the last poll had this limit, and is not yet due to be repeated. A withdrawal has no limit.
+    /// Whether the last poll had this limit, and is not yet due to be repeated. A withdrawal has no
+    /// limit.
     fn is_repetition(&self, limit: Option<Time>, now: Time) -> bool {
         self.limit == limit && now < self.again_at
     }
@@ -271,9 +281,11 @@ impl Voter {
         (at > turn.now).then_some(at)
     }
 
-    /// Returns the time of the next poll up to `limit`. `None` if the node must wait for an echo reply.
+    /// Returns the time of the next poll up to `limit`. `None` if the node must wait for an echo
+    /// reply.
     ///
-    /// The node polls when a lease allows it for the last time. It also polls just before, because a late poll would be skipped.
+    /// The node polls when a lease allows it for the last time. It also polls just before, because
+    /// a late poll would be skipped.
     fn next_leased_poll(&self, limit: Time, servers: &Servers, turn: &Turn<'_>) -> Option<Time> {
         limits(servers, turn)
             .flat_map(|at| {
@@ -307,8 +319,8 @@ fn limit(servers: &Servers, quorum: &Quorum, turn: &Turn<'_>) -> Option<Time> {
 
 /// Whether a recent poll is covered by a server whose lease would not cover a new one.
 ///
-/// The reply of that server may only be late. Until it arrives, the last poll is better: it still counts if another
-/// server withdraws its vote, or if the nodes begin to count this one.
+/// The reply of that server may only be late. Until it arrives, the last poll is better: it still
+/// counts if another server withdraws its vote, or if the nodes begin to count this one.
 fn is_last_poll_better(servers: &Servers, turn: &Turn<'_>) -> bool {
     has_cast_recently(turn)
         && !turn.guard.polls().has_failed()
@@ -318,18 +330,21 @@ fn is_last_poll_better(servers: &Servers, turn: &Turn<'_>) -> bool {
         })
 }
 
-/// Returns how long a ring that is quorate without the vote waits for the servers to give up its absent nodes.
+/// Returns how long a ring that is quorate without the vote waits for the servers to give up its
+/// absent nodes.
 ///
-/// corosync delivers nothing meanwhile, and Proxmox VE resets all nodes if that lasts 50 s. The wait therefore only covers the lease
-/// of a node that fell silent `ring_time` before the ring began. In a large cluster that lease has expired already, but the ring still
-/// allows some time for the absent nodes to return.
+/// corosync delivers nothing meanwhile, and Proxmox VE resets all nodes if that lasts 50 s. The
+/// wait therefore only covers the lease of a node that fell silent `ring_time` before the ring
+/// began. In a large cluster that lease has expired already, but the ring still allows some time
+/// for the absent nodes to return.
 fn majority_wait(config: &ClientConfig) -> Millis {
     let silent = vote_times::silent(config.heartbeat);
     let rest_of_lease = Millis(silent.0.saturating_sub(config.ring_time.0));
     rest_of_lease.max(vote_times::merge(config.heartbeat))
 }
 
-/// Time for which a ring of all nodes waits for the servers. It is quorate without them, and corosync delivers nothing meanwhile.
+/// Time for which a ring of all nodes waits for the servers. It is quorate without them, and
+/// corosync delivers nothing meanwhile.
 const COMPLETE_RING_WAIT: Millis = Millis(1_000);
 
 /// Delay before a withdrawal is repeated after a quorum notification.

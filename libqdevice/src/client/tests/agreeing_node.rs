@@ -202,7 +202,8 @@ impl Node {
         self.receive(server, message);
     }
 
-    /// Lets node 2 announce that it wants these arbiters and has stored the same agreement as this node.
+    /// Lets node 2 announce that it wants these arbiters and has stored the same agreement as this
+    /// node.
     pub(super) fn hear(&mut self, server: usize, hosts: &[(&str, u64)]) {
         let agreement = self.stored.agreement.clone();
         self.hear_agreement(server, hosts, agreement);

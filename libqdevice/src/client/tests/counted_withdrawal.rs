@@ -74,7 +74,8 @@ fn c_server_gets_confirmation_at_once() {
     assert!(confirms(&mut bench, 2));
 }
 
-/// A member without a daemon keeps the ring from forming. The winner waits for the vote no longer than `sync_timeout`.
+/// A member without a daemon keeps the ring from forming. The winner waits for the vote no longer
+/// than `sync_timeout`.
 #[test]
 fn stuck_ring_confirms_before_sync_timeout() {
     let mut bench = serving(server_with_leases());

@@ -28,7 +28,8 @@ pub(super) fn hear(node: &mut Node, change: impl FnOnce(&mut Announcement)) {
     node.handle(Event::Corosync(Corosync::Announced { node: other, text }));
 }
 
-/// Returns node 2, which has had the vote of server `b` for this many seconds. The number of the server process is 9.
+/// Returns node 2, which has had the vote of server `b` for this many seconds. The number of the
+/// server process is 9.
 fn second_node(seconds: u32) -> Node {
     let mut config = config_with_servers(&["b"]);
     config.node = NodeId(2);

@@ -318,7 +318,8 @@ impl Bench {
         });
     }
 
-    /// Reports that votequorum has started with this `wait_for_all`, which is also in corosync.conf.
+    /// Reports that votequorum has started with this `wait_for_all`, which is also in
+    /// corosync.conf.
     pub(in crate::client) fn start_with(&mut self, wait_for_all: WaitForAll) {
         self.config_mut().wait_for_all = wait_for_all;
         self.corosync(Corosync::Votequorum(running_votes(wait_for_all)));
@@ -371,7 +372,8 @@ impl Bench {
         self.handle(Event::AgreementStored(true));
     }
 
-    /// Delivers the last announcement of this node to itself, as corosync does while the ring has its token.
+    /// Delivers the last announcement of this node to itself, as corosync does while the ring has
+    /// its token.
     pub(in crate::client) fn deliver_own_announcement(&mut self) {
         let text = self.last_announcement().expect("the node has announced");
         let node = self.node.config().node;
@@ -496,7 +498,8 @@ impl Bench {
         self.out.drain(..).filter_map(poll).collect()
     }
 
-    /// Whether the vote is cast, and no poll since the last call has withdrawn it. Drops all actions.
+    /// Whether the vote is cast, and no poll since the last call has withdrawn it. Drops all
+    /// actions.
     pub(in crate::client) fn has_kept_vote(&mut self) -> bool {
         self.cast().iter().all(|&(_, vote)| vote) && matches!(self.last_poll(), Some((_, true)))
     }

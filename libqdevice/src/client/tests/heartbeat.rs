@@ -8,7 +8,8 @@ use crate::wire::{Message, Options, ReplyErrorCode, ServerError};
 const SHORT: Millis = Millis(2_000);
 const LONG: Millis = Millis(8_000);
 
-/// A node that has just connected and has the vote. The short heartbeat is enabled but not announced.
+/// A node that has just connected and has the vote. The short heartbeat is enabled but not
+/// announced.
 fn admitted() -> Bench {
     let mut bench = Bench::init_sent(ClientConfig {
         short_heartbeat: Some(SHORT),
@@ -185,7 +186,8 @@ fn heartbeat_is_confirmed_before_first_reports() {
     assert_eq!(lease.terms().0, Millis(16_000));
 }
 
-/// Answers the next echo request after this time. Returns the heartbeats that the node then announces.
+/// Answers the next echo request after this time. Returns the heartbeats that the node then
+/// announces.
 fn after_reply(bench: &mut Bench, round_trip: u64) -> Vec<Millis> {
     bench.actions();
     let request = (0..2_000).find_map(|_| {

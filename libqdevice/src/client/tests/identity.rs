@@ -134,7 +134,8 @@ fn kept_vote_of_other_server_never_counts() {
     assert!(casts(&node));
 }
 
-/// With `lms` and `wait_for_all`, the vote needs no lease. It is kept both before and after its lease has ended.
+/// With `lms` and `wait_for_all`, the vote needs no lease. It is kept both before and after its
+/// lease has ended.
 #[test]
 fn unleased_vote_of_other_server_never_counts() {
     for pause in [0, 20_000] {

@@ -174,7 +174,8 @@ fn working_c_node_counts_beside_c_server() {
     assert!(!ends(&[], &[1, 2]), "the group is unknown");
 }
 
-/// Node 3 is absent, and may still have the vote of an earlier arbiter. Node 2 knows that, and gets no vote.
+/// Node 3 is absent, and may still have the vote of an earlier arbiter. Node 2 knows that, and gets
+/// no vote.
 #[test]
 fn device_without_vote_needs_an_agreement() {
     for (stored, ends) in [(StoredAgreement::default(), false), (agreed(), true)] {
@@ -195,7 +196,8 @@ fn device_without_vote_needs_an_agreement() {
     }
 }
 
-/// Node 2 has had the vote of an earlier arbiter at the last reading, and has restarted with the new one since.
+/// Node 2 has had the vote of an earlier arbiter at the last reading, and has restarted with the
+/// new one since.
 #[test]
 fn old_reading_does_not_end_the_wait() {
     for is_joining in [true, false] {
@@ -216,7 +218,8 @@ fn old_reading_does_not_end_the_wait() {
     }
 }
 
-/// The next daemon would tell the server that the cluster has used it, which ends its wait for the other nodes.
+/// The next daemon would tell the server that the cluster has used it, which ends its wait for the
+/// other nodes.
 #[test]
 fn waiting_node_remembers_no_server() {
     let mut node = joining(agreed(), &[1, 2]);

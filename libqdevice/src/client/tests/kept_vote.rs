@@ -56,7 +56,8 @@ fn send_init(bench: &mut Bench) -> u32 {
     init.unwrap()
 }
 
-/// Connects a node again and lets the server accept it. Returns the lease option in the membership report of the node.
+/// Connects a node again and lets the server accept it. Returns the lease option in the membership
+/// report of the node.
 fn reconnect(bench: &mut Bench) -> Option<LeaseUpdate> {
     let seq = send_init(bench);
     accept(bench, seq);
@@ -138,7 +139,8 @@ fn vote_stays_until_lease_ends() {
     assert_eq!(bench.cast(), [(RING, false)]);
 }
 
-/// A new ring ends the kept vote, but the lease timer still has its end, which is earlier than that of the new lease.
+/// A new ring ends the kept vote, but the lease timer still has its end, which is earlier than that
+/// of the new lease.
 #[test]
 fn silent_server_is_left_after_new_ring() {
     let mut bench = lost();
@@ -287,7 +289,8 @@ fn vote_of_killed_process_stays_for_a_while() {
     assert_eq!(bench.cast(), [(RING, false)]);
 }
 
-/// The server may have given the vote to another partition meanwhile, and may now wait for that one.
+/// The server may have given the vote to another partition meanwhile, and may now wait for that
+/// one.
 #[test]
 fn inherited_vote_ends_also_with_a_server() {
     let start = StartFacts {

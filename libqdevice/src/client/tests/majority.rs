@@ -31,7 +31,8 @@ fn one_of_four(ring_time: u32, wait_for_all: WaitForAll) -> Bench {
     bench
 }
 
-/// Checks that corosync gets its poll for `ring` after exactly this time, although the server does not decide.
+/// Checks that corosync gets its poll for `ring` after exactly this time, although the server does
+/// not decide.
 fn assert_waits(bench: &mut Bench, ring: RingId, millis: u64) {
     bench.wait_with_server(millis - 1);
     assert_eq!(bench.cast(), []);
@@ -39,7 +40,8 @@ fn assert_waits(bench: &mut Bench, ring: RingId, millis: u64) {
     assert_eq!(bench.cast(), [(ring, false)]);
 }
 
-/// The times for a new ring are those of four nodes with a `token` of 1000 and 3000, and of eight nodes with the latter.
+/// The times for a new ring are those of four nodes with a `token` of 1000 and 3000, and of eight
+/// nodes with the latter.
 #[test]
 fn wait_covers_lease_and_lasts_at_least_4_s() {
     for (ring_time, wait) in [(5_060, 6_940), (9_460, 4_000), (15_180, 4_000)] {
@@ -51,7 +53,8 @@ fn wait_covers_lease_and_lasts_at_least_4_s() {
     }
 }
 
-/// If node 3 had died meanwhile, nodes 1 and 2 would begin their ring without the vote, and then wait for all nodes.
+/// If node 3 had died meanwhile, nodes 1 and 2 would begin their ring without the vote, and then
+/// wait for all nodes.
 #[test]
 fn majority_keeps_its_vote_with_wait_for_all() {
     let mut bench = one_of_four(9_460, WaitForAll::Yes);

@@ -87,7 +87,8 @@ fn old_name_is_tried_soon_without_vote() {
     assert_eq!(next_step(&node, 1), Some(100));
 }
 
-/// The agreed name has led to a server with another identity, which then gets that of the agreed one.
+/// The agreed name has led to a server with another identity, which then gets that of the agreed
+/// one.
 #[test]
 fn other_name_ends_with_identity() {
     let mut node = renamed();
@@ -211,7 +212,8 @@ fn status_shows_which_names_count() {
     );
 }
 
-/// Otherwise the next daemon would take it for another server, and withdraw the vote that it has inherited.
+/// Otherwise the next daemon would take it for another server, and withdraw the vote that it has
+/// inherited.
 #[test]
 fn server_is_remembered_under_its_new_name() {
     let mut node = renamed();

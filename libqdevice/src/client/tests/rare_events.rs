@@ -225,7 +225,8 @@ fn late_reply_renews_lease_of_near_server() {
     assert!(gaps.iter().all(|gap| *gap < 2_000), "{gaps:?}");
 }
 
-/// Only the slow heartbeat of the third server gives a lease that outlasts a poll. While it is too old, the node does not poll.
+/// Only the slow heartbeat of the third server gives a lease that outlasts a poll. While it is too
+/// old, the node does not poll.
 #[test]
 fn skipped_poll_leaves_no_timer_due() {
     let config = ClientConfig {

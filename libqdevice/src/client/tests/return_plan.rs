@@ -53,7 +53,8 @@ impl Planner {
         self.shared.timers.get(Timer::ReturnVotes)
     }
 
-    /// Gives the vote back. Returns the time of that, and the milliseconds until the link connects again.
+    /// Gives the vote back. Returns the time of that, and the milliseconds until the link connects
+    /// again.
     fn give_back(&mut self, is_settled: bool) -> (u64, u64) {
         let due = self.update(0).unwrap();
         let output = &mut Output::default();

@@ -59,7 +59,8 @@ fn beside_outsider_with(stored: StoredAgreement) -> Node {
     node
 }
 
-/// Lets corosync deliver the last announcement of the node to that node, as it does while its ring has the token.
+/// Lets corosync deliver the last announcement of the node to that node, as it does while its ring
+/// has the token.
 fn deliver_own_text(node: &mut Node) {
     let text = node.texts.last().unwrap().1.to_text();
     let own = NodeId(1);

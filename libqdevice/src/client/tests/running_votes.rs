@@ -50,7 +50,8 @@ fn adopted_expected_votes_allow_short_heartbeat() {
     assert!(bench.sent().iter().any(shortens));
 }
 
-/// Returns node 1 of three with `lms` and one vote for the device. It is alone, and the server has given it the vote.
+/// Returns node 1 of three with `lms` and one vote for the device. It is alone, and the server has
+/// given it the vote.
 fn alone_of_three(expected_votes: Option<u32>) -> Bench {
     let mut bench = Bench::init_sent(ClientConfig {
         strategy: Strategy::of(Algorithm::Lms),
@@ -169,7 +170,8 @@ fn vote_without_lease_ends_with_its_proof() {
     );
 }
 
-/// Only an announcement from the time of the grant shows that no node had left the ring before. corosync may discard one.
+/// Only an announcement from the time of the grant shows that no node had left the ring before.
+/// corosync may discard one.
 #[test]
 fn proof_needs_delivery_of_later_announcement() {
     for (delivers_repetition, is_kept) in [(false, false), (true, true)] {
@@ -192,7 +194,8 @@ fn proof_needs_delivery_of_later_announcement() {
     }
 }
 
-/// The old quorum of the other node lasts 6.6 s and 30 s, and 2 % more for the clocks. No echo is due at that time.
+/// The old quorum of the other node lasts 6.6 s and 30 s, and 2 % more for the clocks. No echo is
+/// due at that time.
 #[test]
 fn proof_begins_without_another_event() {
     let mut bench = voting_with_lms(Some(3));
@@ -265,7 +268,8 @@ fn removal_of_absent_node_brings_proof_back() {
     assert!(keeps_vote(&mut bench));
 }
 
-/// The absent node may have a dead daemon, and get the vote from a restarted server before its ring has formed.
+/// The absent node may have a dead daemon, and get the vote from a restarted server before its ring
+/// has formed.
 #[test]
 fn lease_outlasts_quorum_of_absent_node() {
     for (time_with_server, is_kept) in [(29_000, false), (40_000, true)] {
@@ -280,7 +284,8 @@ fn lease_outlasts_quorum_of_absent_node() {
     }
 }
 
-/// Returns a node with `lms` that is alone and waits for all nodes. The other one may keep its vote without a lease.
+/// Returns a node with `lms` that is alone and waits for all nodes. The other one may keep its vote
+/// without a lease.
 fn waiting_alone() -> Bench {
     let mut bench = voting_with_lms(Some(3));
     bench.membership(OTHER_RING, &[1]);

@@ -65,7 +65,8 @@ fn receive_at(millis: u64, servers: &mut Node, server: usize, link: Link) -> Vec
     out
 }
 
-/// Passes a vote of a server. Returns the vote that is cast, if any, and whether the confirmation follows it.
+/// Passes a vote of a server. Returns the vote that is cast, if any, and whether the confirmation
+/// follows it.
 pub(super) fn decide(servers: &mut Node, server: usize, vote: Vote) -> (Option<bool>, bool) {
     let ring = servers.view().local.membership.ring();
     let message = vote_info(1, vote, ring);
@@ -165,7 +166,8 @@ fn heartbeats_are_sent_together() {
     assert_eq!(sent, [0, 1], "{out:?}");
 }
 
-/// Otherwise the others would stay known to the server, and take its vote from the partition that got it.
+/// Otherwise the others would stay known to the server, and take its vote from the partition that
+/// got it.
 #[test]
 fn all_nodes_of_partition_return_votes() {
     let mut servers = node_with_three_servers();
@@ -188,7 +190,8 @@ fn all_nodes_of_partition_return_votes() {
     assert_eq!(left.map(|(server, _)| *server).collect::<Vec<_>>(), [0]);
 }
 
-/// Restarts the daemon of a node with the vote of three servers. The configuration then names `hosts`.
+/// Restarts the daemon of a node with the vote of three servers. The configuration then names
+/// `hosts`.
 fn restarted(hosts: [&str; 3]) -> Node {
     let mut servers = node_with_servers(["a", "b", "c"], None);
     enter(&mut servers, RING);
@@ -268,7 +271,8 @@ fn daemon_gets_ready_and_exits_once() {
     assert!(matches!(out.last(), Some((_, Action::Exit { .. }))));
 }
 
-/// The leases were long enough for the last poll. They are too short for the next one until the servers confirm the heartbeat.
+/// The leases were long enough for the last poll. They are too short for the next one until the
+/// servers confirm the heartbeat.
 #[test]
 fn longer_timeout_does_not_cost_vote() {
     let mut servers = node_with_three_servers();

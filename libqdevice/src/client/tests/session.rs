@@ -53,7 +53,8 @@ fn vote_for_ring_of_init_ends_with_that_ring() {
     assert!(bench.server().session().is_some());
 }
 
-/// The confirmation lets the server give the vote to others, while the heuristics still delay the report of the new ring.
+/// The confirmation lets the server give the vote to others, while the heuristics still delay the
+/// report of the new ring.
 #[test]
 fn nack_for_old_ring_is_polled_in_new_one() {
     let mut bench = Bench::voting();

@@ -25,7 +25,8 @@ pub(super) struct Departed {
     pub(super) at: Time,
     /// Whether it has disconnected since the last check.
     pub(super) is_new: bool,
-    /// Whether it has left the membership right after a clean stop, and has not been a member since.
+    /// Whether it has left the membership right after a clean stop, and has not been a member
+    /// since.
     pub(super) is_shut_down: bool,
 }
 
@@ -65,7 +66,8 @@ impl ClusterView<'_> {
             Some(_) => self.of_nodes(now, tracker),
             None => self.without_nodes(tracker),
         };
-        // Anyone can cause a rejection, so it matters only while it can explain why a node is not connected.
+        // Anyone can cause a rejection, so it matters only while it can explain why a node is not
+        // connected.
         if self.rejection.is_some() && (self.report.is_none() || self.found.may_be_rejected()) {
             problems.push((ClientRejected, Urgency::Routine));
         }

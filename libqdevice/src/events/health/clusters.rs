@@ -140,7 +140,8 @@ impl ClusterHealth {
         watched.map_or(HealthLevel::Starting, |one| one.tracker().level())
     }
 
-    /// Returns the known clusters without a connected node. After a start, they first get the time to boot.
+    /// Returns the known clusters without a connected node. After a start, they first get the time
+    /// to boot.
     pub fn lost(&self, now: Time, wall: Moment) -> Vec<LostCluster> {
         let report = |(name, loss): (&ClusterName, &Loss)| {
             let rejected = self
@@ -178,7 +179,8 @@ impl ClusterHealth {
         self.unstable.iter().take(MAX_KNOWN).map(report).collect()
     }
 
-    /// Returns the problems of all clusters for the mail. `report_of` is as in [`check_next`](Self::check_next).
+    /// Returns the problems of all clusters for the mail. `report_of` is as in
+    /// [`check_next`](Self::check_next).
     pub fn troubles<'a>(
         &'a self,
         now: Time,
@@ -241,7 +243,8 @@ impl ClusterHealth {
         }
     }
 
-    /// Forgets a cluster without a connected node. Returns the event that ends its alarm, if there was one.
+    /// Forgets a cluster without a connected node. Returns the event that ends its alarm, if there
+    /// was one.
     pub fn forget(&mut self, name: &ClusterName) -> Result<Option<Event>, UnknownCluster> {
         let watched = self.remove(name).ok_or(UnknownCluster)?;
         Ok(watched.last_event(
@@ -361,7 +364,8 @@ const DELAY: Millis = Millis(1_000);
 /// Time for which a lost cluster is reported.
 const WEEK: Millis = Millis(7 * 24 * 3_600_000);
 
-/// Maximum number of stored clusters, and of lost ones. The return of a further one is like a first start.
+/// Maximum number of stored clusters, and of lost ones. The return of a further one is like a first
+/// start.
 pub(super) const MAX_KNOWN: usize = 8192;
 
 /// Longest name of a stored or lost cluster, in bytes. A client can send much longer ones.

@@ -60,7 +60,8 @@ impl Entry {
         }
     }
 
-    /// Continues an alarm of the previous process. The problem is assumed to be present until the next observation.
+    /// Continues an alarm of the previous process. The problem is assumed to be present until the
+    /// next observation.
     pub(super) fn reopen(&mut self, course: Course, planned: &[Problem]) {
         self.urgency = Some(Urgency::Routine);
         self.announced = Some(course);
@@ -125,7 +126,8 @@ impl Entry {
         self.has_become_unstable
     }
 
-    /// Returns when the present outage of an unstable problem has lasted long enough to be announced.
+    /// Returns when the present outage of an unstable problem has lasted long enough to be
+    /// announced.
     pub(super) fn stays_at(&self) -> Time {
         self.changed_at.after(STAY)
     }
@@ -139,7 +141,8 @@ impl Entry {
         }
     }
 
-    /// Returns the level that the problem causes now. `None` if it has ended, unless it is expected to return.
+    /// Returns the level that the problem causes now. `None` if it has ended, unless it is expected
+    /// to return.
     pub(super) fn level(&self, now: Time) -> Option<HealthLevel> {
         if self.is_present() {
             return Some(self.problem.level());
@@ -168,7 +171,8 @@ impl Entry {
         }
     }
 
-    /// Returns when the present occurrence becomes a failure. During a boot, only one that has cost a vote does.
+    /// Returns when the present occurrence becomes a failure. During a boot, only one that has cost
+    /// a vote does.
     pub(super) fn fails_at(&self, grace_until: Time) -> Option<Time> {
         let urgency = self.urgency?;
         let delay = match self.occurrence {
@@ -190,7 +194,8 @@ impl Entry {
         self.has_become_unstable = self.history.is_unstable() && !was_unstable;
     }
 
-    /// Whether the problem is likely to end by itself, so that it should not join the event about another one.
+    /// Whether the problem is likely to end by itself, so that it should not join the event about
+    /// another one.
     pub(super) fn is_transient(&self) -> bool {
         !self.is_open() && !self.is_failing() && self.urgency.is_some_and(Urgency::is_transient)
     }

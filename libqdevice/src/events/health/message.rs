@@ -109,7 +109,8 @@ pub(super) fn event(announcement: &Announcement, wording: &impl Wording) -> Even
     }
 }
 
-/// Whether clean shutdowns explain these problems. When a cluster is shut down node by node, the last ones lose their quorum.
+/// Whether clean shutdowns explain these problems. When a cluster is shut down node by node, the
+/// last ones lose their quorum.
 fn is_planned(problems: &[(Problem, Course)]) -> bool {
     problems.iter().any(|(problem, _)| problem.is_planned())
         && problems

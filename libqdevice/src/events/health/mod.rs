@@ -1,4 +1,5 @@
-//! Health as a set of open problems, each of which is announced and cleared by itself. Nothing here decides a vote.
+//! Health as a set of open problems, each of which is announced and cleared by itself. Nothing here
+//! decides a vote.
 //!
 //! ```text
 //! urgency       how urgent each observation of a problem is

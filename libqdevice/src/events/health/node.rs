@@ -37,7 +37,8 @@ pub struct NodeProblems {
 }
 
 impl NodeProblems {
-    /// Whether this node has stored the problems. A clone of a machine has the file of the original.
+    /// Whether this node has stored the problems. A clone of a machine has the file of the
+    /// original.
     pub fn is_of(&self, cluster: &str, node: NodeId) -> bool {
         self.cluster == cluster && self.node == node
     }
@@ -71,7 +72,8 @@ impl NodeHealth {
         self.tracker.as_ref().map(Tracker::steady_since)
     }
 
-    /// Forgets the open problems, because the device is being removed. Returns the event that says so.
+    /// Forgets the open problems, because the device is being removed. Returns the event that says
+    /// so.
     pub(in crate::events) fn retire(&mut self) -> Event {
         self.stored.open = None;
         let level = Change {
@@ -98,7 +100,8 @@ impl NodeHealth {
         self.peers.on_daemon_ended(now, node);
     }
 
-    /// Handles a notice of the link to `host`. Only the first failure of an outage shows how it has begun.
+    /// Handles a notice of the link to `host`. Only the first failure of an outage shows how it has
+    /// begun.
     #[expect(
         clippy::wildcard_enum_match_arm,
         reason = "no other notice begins or ends a connection"

@@ -1,4 +1,5 @@
-//! The problems of a node's diagnosis in the light of how they began, and their wording in an alarm.
+//! The problems of a node's diagnosis in the light of how they began, and their wording in an
+//! alarm.
 
 use super::entry::Course::{self, Ended, Lasting, Unstable};
 use super::grammar::{Predicate, has, is, keeps, node_list, opening, plain};
@@ -54,7 +55,8 @@ impl NodeView<'_> {
         problems
     }
 
-    /// Adds what a report cannot show: how a problem has begun. `None` if this node has caused it on purpose.
+    /// Adds what a report cannot show: how a problem has begun. `None` if this node has caused it
+    /// on purpose.
     fn assess(&self, now: Time, problem: Problem, tracker: &Tracker) -> Option<(Problem, Urgency)> {
         let urgency = match &problem {
             NodeMissing(node) => return Some(self.of_absent(*node, tracker)),
@@ -89,7 +91,8 @@ impl NodeView<'_> {
 
     fn of_absent(&self, node: NodeId, tracker: &Tracker) -> (Problem, Urgency) {
         let stopped = NodeStopped(node);
-        // An outage of a few seconds can split the ring, which merges again before the arbiter decides.
+        // An outage of a few seconds can split the ring, which merges again before the arbiter
+        // decides.
         let is_decided = self.report.cast.vote == Vote::Ack || !self.report.quorate;
         match self.peers.departure(node) {
             Departure::Clean => (stopped, Urgency::Orderly),
@@ -100,7 +103,8 @@ impl NodeView<'_> {
         }
     }
 
-    /// A member has lost its link if neither its daemon nor the connection of this node has just started.
+    /// A member has lost its link if neither its daemon nor the connection of this node has just
+    /// started.
     fn of_apart(&self, now: Time, node: NodeId) -> Urgency {
         let apart = self.report.apart.iter().find(|one| one.node == node);
         let age = apart.map_or(0, |one| {
@@ -168,7 +172,8 @@ impl NodeView<'_> {
         }
     }
 
-    /// Whether the quorum that votequorum last reported was that of a membership with nodes that are now absent.
+    /// Whether the quorum that votequorum last reported was that of a membership with nodes that
+    /// are now absent.
     fn is_quorum_outdated(&self) -> bool {
         self.report.quorum_nodes.iter().any(|node| {
             node.state == Some(NodeState::Member) && !self.report.membership.contains(&node.id)
@@ -196,7 +201,8 @@ impl NodeView<'_> {
         self.report.absent().into_iter().all(is_stopped)
     }
 
-    /// Returns the hosts on which the quorum now depends. `None` unless that is plain to see, as with two nodes.
+    /// Returns the hosts on which the quorum now depends. `None` unless that is plain to see, as
+    /// with two nodes.
     fn critical_hosts(&self) -> Option<String> {
         let report = self.report;
         let own = self.own_name();

@@ -1,7 +1,7 @@
 //! Tells a clean shutdown of another node from its failure, by the process group of corosync.
 //!
-//! At a shutdown, `corosync-qdevice` ends while its node is still a member. The C program is not in the group, so the
-//! departure of its node stays unknown.
+//! At a shutdown, `corosync-qdevice` ends while its node is still a member. The C program is not in
+//! the group, so the departure of its node stays unknown.
 
 use super::urgency::{Departure, SETTLING};
 use crate::base::{Millis, NodeId, Time};

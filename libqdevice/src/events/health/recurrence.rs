@@ -83,7 +83,8 @@ impl Recurrence {
 /// This leaves room for the drill in the guide, in which a node loses its peer twice.
 const MAX_IN_A_ROW: u8 = 4;
 
-/// Longest period of a rapidly flapping link. A change that lasts longer than this is more than one of its flaps.
+/// Longest period of a rapidly flapping link. A change that lasts longer than this is more than one
+/// of its flaps.
 pub(super) const STAY: Millis = Millis(120_000);
 
 /// The pause that ends a row of failures. It is shorter than the `wait --safe 300` of the guides.

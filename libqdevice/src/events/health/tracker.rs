@@ -1,6 +1,7 @@
 //! Decides when problems are announced, so that starts, updates and short outages cause no event.
 //!
-//! A problem is *present* while the daemon observes it, and *open* from its announcement until its all-clear.
+//! A problem is *present* while the daemon observes it, and *open* from its announcement until its
+//! all-clear.
 
 use super::entry::{Course, Entry};
 use super::recurrence::{Recurrence, STAY};
@@ -16,12 +17,13 @@ pub(in crate::events) struct Tracker {
     level: HealthLevel,
     /// Ordered by problem.
     entries: Vec<Entry>,
-    /// Since when some unannounced problem has been present. All problems share this timer, so that those that begin together
-    /// share an event, and those that alternate cannot delay it for ever.
+    /// Since when some unannounced problem has been present. All problems share this timer, so that
+    /// those that begin together share an event, and those that alternate cannot delay it for ever.
     troubled_since: Option<Time>,
     /// When a problem last began or ended.
     changed_at: Time,
-    /// End of the time that the machines get to boot. It ends early when no unannounced problem is left.
+    /// End of the time that the machines get to boot. It ends early when no unannounced problem is
+    /// left.
     grace_until: Time,
     /// Whether the last event came from an earlier process.
     has_restarted: bool,
@@ -47,7 +49,8 @@ pub(super) struct Announcement {
 pub(super) struct StoredProblems {
     level: HealthLevel,
     problems: Vec<(Problem, Course)>,
-    /// Problems that 4.0.0-rc.7 does not know. In the list above, they would make it reject the whole file after a rollback.
+    /// Problems that 4.0.0-rc.7 does not know. In the list above, they would make it reject the
+    /// whole file after a rollback.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     newer_problems: Vec<(Problem, Course)>,
     /// The open problems that a clean stop has caused.
@@ -137,7 +140,8 @@ impl Tracker {
         self.troubled_since.is_some()
     }
 
-    /// Returns the open problems that are present or are expected to return, beginning with the worst one.
+    /// Returns the open problems that are present or are expected to return, beginning with the
+    /// worst one.
     pub(in crate::events) fn current(&self, now: Time) -> Vec<&Entry> {
         let is_current = |entry: &&Entry| entry.is_open() && entry.level(now).is_some();
         let mut current: Vec<&Entry> = self.entries.iter().filter(is_current).collect();
@@ -249,7 +253,8 @@ impl Tracker {
         if self.entries.len() >= MAX_ENTRIES {
             self.entries.retain(|one| one.is_present() || one.is_open());
         }
-        // A daemon that restarts can cause other problems for a moment. They get a timer of their own when it is back.
+        // A daemon that restarts can cause other problems for a moment. They get a timer of their
+        // own when it is back.
         let mut unannounced = self.entries.iter().filter(|one| one.is_unannounced());
         let has_ended = |entry: &Entry| present.iter().all(|(one, _)| one != entry.problem());
         if unannounced.all(|entry| entry.is_clean_stop() && has_ended(entry)) {
@@ -267,7 +272,8 @@ impl Tracker {
         }
     }
 
-    /// Finds the entry of a problem, or adds one with this history. `None` if too many nodes have problems already.
+    /// Finds the entry of a problem, or adds one with this history. `None` if too many nodes have
+    /// problems already.
     fn entry(&mut self, now: Time, problem: &Problem, history: Recurrence) -> Option<&mut Entry> {
         let index = self.entries.partition_point(|one| one.problem() < problem);
         if self.entries.get(index).map(Entry::problem) != Some(problem) {
@@ -314,7 +320,8 @@ impl Tracker {
         }
     }
 
-    /// Returns when the ended problems of this course get their common all-clear. It waits for problems that are not announced yet.
+    /// Returns when the ended problems of this course get their common all-clear. It waits for
+    /// problems that are not announced yet.
     fn all_clear_due_at(&self, course: Course) -> Option<Time> {
         if self.troubled_since.is_some() {
             return None;
@@ -333,7 +340,8 @@ impl Tracker {
             .max()
     }
 
-    /// Opens the present problems, and closes those that have ended. `None` if that tells the reader nothing new.
+    /// Opens the present problems, and closes those that have ended. `None` if that tells the
+    /// reader nothing new.
     fn announce(&mut self, now: Time) -> Option<Announcement> {
         let since = self.troubled_since.take();
         let is_early = since.is_some_and(|at| now < at.after(RECONNECTING));

@@ -2,14 +2,16 @@
 
 use crate::base::Millis;
 
-/// How strongly an observation suggests a failure rather than routine work. The later variants are the stronger ones.
+/// How strongly an observation suggests a failure rather than routine work. The later variants are
+/// the stronger ones.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Urgency {
     /// A daemon has stopped cleanly.
     Orderly,
     /// The daemon of a member has ended, and is likely to be started again.
     Restarting,
-    /// The problem is expected for a while after another one has ended, as when the nodes reconnect one by one.
+    /// The problem is expected for a while after another one has ended, as when the nodes reconnect
+    /// one by one.
     Aftermath,
     /// The restart of a daemon would look the same.
     Routine,

@@ -24,9 +24,11 @@ pub(super) struct Watched {
     check_at: Option<Time>,
     /// Whether a node has lost its quorum since the last check.
     has_loss: bool,
-    /// Whether the cluster has ever had a level. A client that only tries the server out is not missed.
+    /// Whether the cluster has ever had a level. A client that only tries the server out is not
+    /// missed.
     is_known: bool,
-    /// Whether the cluster has changed since the last check, or is in a split that has not cost any node its vote yet.
+    /// Whether the cluster has changed since the last check, or is in a split that has not cost any
+    /// node its vote yet.
     is_in_doubt: bool,
 }
 
@@ -78,7 +80,8 @@ impl Watched {
         self.rejection.is_some()
     }
 
-    /// Returns how the last node has left. `None` if this process has not seen any of the missing nodes leave.
+    /// Returns how the last node has left. `None` if this process has not seen any of the missing
+    /// nodes leave.
     ///
     /// A clean stop must not hide that another node has died just before it.
     pub(super) fn last_departure(&self) -> Option<Departure> {
@@ -151,7 +154,8 @@ impl Watched {
         }
     }
 
-    /// Handles the rejection of a client with the name of this cluster. Returns whether the cluster needs a check.
+    /// Handles the rejection of a client with the name of this cluster. Returns whether the cluster
+    /// needs a check.
     pub(super) fn note_rejection(&mut self, now: Time, event: &Event) -> bool {
         if !REJECTIONS
             .iter()
@@ -265,7 +269,8 @@ impl Watched {
         }
     }
 
-    /// Returns the event that closes the open problems of a forgotten cluster. `None` if it has none.
+    /// Returns the event that closes the open problems of a forgotten cluster. `None` if it has
+    /// none.
     pub(super) fn last_event(&self, name: &ClusterName, why: &str) -> Option<Event> {
         if self.tracker.level() <= HealthLevel::Ok {
             return None;

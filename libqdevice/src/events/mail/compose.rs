@@ -30,7 +30,8 @@ pub(super) struct Cluster<'a> {
     /// Whether the rate limit will delay the next mail about one of them.
     pub(super) reaches_limit: bool,
     pub(super) has_news: bool,
-    /// Describes the present state. That takes time, so it is only done for the clusters that fit into the mail.
+    /// Describes the present state. That takes time, so it is only done for the clusters that fit
+    /// into the mail.
     pub(super) state: Box<dyn Fn() -> Message + 'a>,
 }
 
@@ -43,7 +44,8 @@ impl Cluster<'_> {
         self.has(&Problem::ClusterLost) && !self.has(&Problem::ClientRejected)
     }
 
-    /// Returns the worst open problem or the all-clear, as in `cluster db: n2 stopped responding (degraded)`.
+    /// Returns the worst open problem or the all-clear, as in
+    /// `cluster db: n2 stopped responding (degraded)`.
     fn headline(&self, state: &Message) -> String {
         let headline = state.headline.as_ref().unwrap_or(&state.summary);
         format!("cluster {}: {headline} ({})", self.name, state.level.word())
@@ -77,7 +79,8 @@ impl Cluster<'_> {
     }
 }
 
-/// Writes the mail about the `due` clusters and the notices. It ends with the open problems of the `others`.
+/// Writes the mail about the `due` clusters and the notices. It ends with the open problems of the
+/// `others`.
 pub(super) fn compose(
     now: u64,
     due: &mut [Cluster<'_>],

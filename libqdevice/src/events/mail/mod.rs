@@ -1,7 +1,8 @@
 //! Decides which news is mailed, and when. Hooks and D-Bus get their events regardless.
 //!
-//! An event only tells the outbox that a cluster has news. The mail itself is written when it is sent, from the problems that are
-//! open at that moment, so it is true however long it has had to wait.
+//! An event only tells the outbox that a cluster has news. The mail itself is written when it is
+//! sent, from the problems that are open at that moment, so it is true however long it has had to
+//! wait.
 //!
 //! ```text
 //! message     the texts of an event

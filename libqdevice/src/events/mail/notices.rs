@@ -1,4 +1,5 @@
-//! Events that have no all-clear: a forced vote, an unplanned restart, and problems with certificates.
+//! Events that have no all-clear: a forced vote, an unplanned restart, and problems with
+//! certificates.
 
 use super::message::{DAY, HOUR, MINUTE, Message, WEEK};
 use crate::events::{EventKind, Record};
@@ -84,7 +85,8 @@ impl Notices {
         true
     }
 
-    /// Mails the first three restarts promptly. After that, the pause between mails doubles up to a day.
+    /// Mails the first three restarts promptly. After that, the pause between mails doubles up to a
+    /// day.
     fn restart_due_at(&mut self, now: u64) -> u64 {
         let series = self
             .series
@@ -136,7 +138,8 @@ fn time_of_day(at_ms: u64) -> String {
     format!("{hour:02}:{minute:02}:{:02} UTC", at_ms % MINUTE / 1_000)
 }
 
-/// Time for which a restart waits, so that it can share a mail with the all-clear that usually follows.
+/// Time for which a restart waits, so that it can share a mail with the all-clear that usually
+/// follows.
 const AFTER_RESTART: u64 = 30_000;
 
 const MAX_UNSENT: usize = 8;

@@ -26,9 +26,11 @@ pub struct Outbox {
     has_hook: bool,
     /// The clusters in the running errand. `None` if no errand is running.
     sending: Option<Vec<Listed>>,
-    /// When to look for something to send. It never depends on a stored time, so a damaged file cannot keep the daemon busy.
+    /// When to look for something to send. It never depends on a stored time, so a damaged file
+    /// cannot keep the daemon busy.
     wake_at: Option<Time>,
-    /// Further news cannot postpone the mail beyond this time. `None` if there was no news since the last look.
+    /// Further news cannot postpone the mail beyond this time. `None` if there was no news since
+    /// the last look.
     gather_until: Option<Time>,
     /// The pause after the last attempt, if the mail server has deferred it.
     backoff: Millis,
@@ -78,7 +80,8 @@ pub enum Delivery {
     Disabled,
 }
 
-/// Contents of a health file. The problems and their mail share one file, so that a crash cannot separate them.
+/// Contents of a health file. The problems and their mail share one file, so that a crash cannot
+/// separate them.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StoredAlarms<T> {
     #[serde(flatten)]
@@ -86,7 +89,8 @@ pub struct StoredAlarms<T> {
     /// Whether the daemon was still running. It clears this flag when it stops cleanly.
     #[serde(default)]
     pub running: bool,
-    /// 4.0.0-rc.8 has used the name `mail`, and would reject the whole file after a rollback if it found these contents there.
+    /// 4.0.0-rc.8 has used the name `mail`, and would reject the whole file after a rollback if it
+    /// found these contents there.
     #[serde(default, alias = "mail")]
     outbox: Contents,
 }
@@ -184,7 +188,8 @@ impl Outbox {
             self.contents.notices.note(clock, next_mail, record);
         }
         self.is_changed = true;
-        // A node has only one cluster, and may be fenced at any moment. The arbiter waits for the news of other clusters.
+        // A node has only one cluster, and may be fenced at any moment. The arbiter waits for the
+        // news of other clusters.
         let is_inquorate = event.change.map(|it| it.new) == Some(HealthLevel::Inquorate.word());
         if self.source == Source::Qdevice || is_inquorate || !is_health {
             self.gather_until = Some(now);
@@ -222,9 +227,11 @@ impl Outbox {
         }
     }
 
-    /// Returns the errand that is due. The caller must pass its result to [`on_delivery`](Self::on_delivery).
+    /// Returns the errand that is due. The caller must pass its result to
+    /// [`on_delivery`](Self::on_delivery).
     ///
-    /// `wall` is the calendar time of `now`. `find_troubles` is only called if there is a mail hook.
+    /// `wall` is the calendar time of `now`. `find_troubles` is only called if there is a mail
+    /// hook.
     pub fn poll<'a>(
         &mut self,
         now: Time,
@@ -256,7 +263,8 @@ impl Outbox {
         Some(Errand::Send(mail))
     }
 
-    /// Gives each troubled cluster a topic, and drops the topics of clusters that the arbiter has forgotten without a last event.
+    /// Gives each troubled cluster a topic, and drops the topics of clusters that the arbiter has
+    /// forgotten without a last event.
     fn update_topics(&mut self, now: Time, troubled: &Troubled<'_>) {
         let topics = &mut self.contents.topics;
         for (name, (_, tracker)) in troubled {
@@ -316,7 +324,8 @@ impl Outbox {
             let trouble = troubled.get(name);
             let tracker = trouble.map(|(_, tracker)| *tracker);
             let open = tracker.map_or_else(Vec::new, |it| it.current_problems(now));
-            // A mail waits for an alarm that is about to be announced, except on a node that may be fenced in the meantime.
+            // A mail waits for an alarm that is about to be announced, except on a node that may be
+            // fenced in the meantime.
             let is_settled = has_looked && !tracker.is_some_and(Tracker::has_unannounced);
             let lacks_quorum = open
                 .iter()
@@ -395,7 +404,8 @@ impl Outbox {
         self.is_changed = true;
     }
 
-    /// Drops all news, because mail is switched off. Only the clusters whose alarms have been mailed are remembered.
+    /// Drops all news, because mail is switched off. Only the clusters whose alarms have been
+    /// mailed are remembered.
     fn silence(&mut self) {
         self.is_changed |= take(&mut self.contents.notices) != Notices::default();
         self.is_changed |= !take(&mut self.contents.limits).is_empty();
@@ -419,7 +429,8 @@ fn key(cluster: &ClusterName) -> String {
     short(&cluster.to_string())
 }
 
-/// The arbiter waits until no cluster has had news for this long. The heartbeats of nodes with the C version are 8 s apart.
+/// The arbiter waits until no cluster has had news for this long. The heartbeats of nodes with the
+/// C version are 8 s apart.
 const GATHER: Millis = Millis(8_000);
 const LONGEST_GATHER: Millis = Millis(30_000);
 
@@ -435,5 +446,6 @@ const LATEST_ORIGIN: u64 = u64::MAX / 2;
 /// Limit for the clusters with unsent news, because a client can use any name.
 const MAX_TOPICS: usize = 16_384;
 
-/// Number of clusters whose events are stored with their long texts, so that a start can read the file quickly.
+/// Number of clusters whose events are stored with their long texts, so that a start can read the
+/// file quickly.
 const STORED_IN_FULL: usize = 100;

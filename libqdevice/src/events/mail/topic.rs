@@ -15,9 +15,11 @@ pub(super) struct Topic {
     /// When this process has received that event.
     #[serde(skip)]
     noted_at: Option<Time>,
-    /// News that no mail server has accepted yet, oldest first, each with the number of the first mail that can carry it.
+    /// News that no mail server has accepted yet, oldest first, each with the number of the first
+    /// mail that can carry it.
     unsent: Vec<(u64, Message)>,
-    /// The problems in the last delivered mail, as long as they are open. After an update from a release without this list, they are mailed once more.
+    /// The problems in the last delivered mail, as long as they are open. After an update from a
+    /// release without this list, they are mailed once more.
     #[serde(default)]
     mailed: Vec<(Problem, Course)>,
     /// `None` unless the last delivered mail has left a problem open.
@@ -67,7 +69,8 @@ impl Topic {
         self.noted_at.is_some_and(|at| now < at.after(FRESH))
     }
 
-    /// Returns the last event, if it still describes the present. `tracker` is `None` if the cluster has no problem.
+    /// Returns the last event, if it still describes the present. `tracker` is `None` if the
+    /// cluster has no problem.
     pub(super) fn latest(&self, now: Time, tracker: Option<&Tracker>) -> Option<&Message> {
         let latest = self.latest.as_ref()?;
         let is_current = |tracker: &Tracker| {
@@ -85,7 +88,8 @@ impl Topic {
     /// Whether the cluster needs a mail other than a reminder. `is_held` says which problems
     /// have to wait for the rate limit.
     ///
-    /// That can be so without any event, when planned work lasts too long or when mail has been switched on.
+    /// That can be so without any event, when planned work lasts too long or when mail has been
+    /// switched on.
     pub(super) fn has_news(
         &self,
         now: Time,
@@ -148,7 +152,8 @@ impl Topic {
         self.mailed.retain(|(problem, _)| tracker.is_open(problem));
     }
 
-    /// Handles the delivery of a mail that has listed the `open` problems. News for `next_mail` has arrived while it was on its way.
+    /// Handles the delivery of a mail that has listed the `open` problems. News for `next_mail` has
+    /// arrived while it was on its way.
     pub(super) fn on_delivered(
         &mut self,
         now: u64,
@@ -171,7 +176,8 @@ impl Topic {
 
     /// Drops the news, because mail is switched off. Returns whether there was any.
     ///
-    /// The last mail is then outdated, so the problems that are open when mail is switched on again are mailed.
+    /// The last mail is then outdated, so the problems that are open when mail is switched on again
+    /// are mailed.
     pub(super) fn silence(&mut self) -> bool {
         let had_news = !take(&mut self.unsent).is_empty();
         if had_news {
@@ -184,7 +190,8 @@ impl Topic {
 /// How long planned work may take without a mail. That is enough to reboot a large server.
 const PLANNED_WORK: Millis = Millis(15 * 60_000);
 
-/// Age up to which an event is mailed in its own words. It is longer than the wait for the news of other clusters.
+/// Age up to which an event is mailed in its own words. It is longer than the wait for the news of
+/// other clusters.
 const FRESH: Millis = Millis(60_000);
 
 const MAX_UNSENT: usize = 6;

@@ -35,7 +35,8 @@ pub(super) async fn converse(
 
 /// Sends the reply of the main loop, in pieces if needed.
 ///
-/// Returns [`Then::Shutdown`] only if the daemon must stop after this reply, and `None` if a reply could not be sent.
+/// Returns [`Then::Shutdown`] only if the daemon must stop after this reply, and `None` if a reply
+/// could not be sent.
 async fn reply_to(
     stream: &mut UnixStream,
     line: Vec<u8>,

@@ -27,7 +27,8 @@ pub struct Ipc {
 }
 
 impl Ipc {
-    /// Accepts clients on `listener`. Dropping the result removes `file`. Must be called within a Tokio runtime.
+    /// Accepts clients on `listener`. Dropping the result removes `file`. Must be called within a
+    /// Tokio runtime.
     fn start(listener: UnixListener, file: SocketFile, limits: Limits) -> Self {
         let (sender, events) = mpsc::channel(EVENTS);
         let task = tokio::spawn(accept(listener, limits, sender)).abort_handle();

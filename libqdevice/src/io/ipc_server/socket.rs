@@ -46,8 +46,8 @@ impl IpcSocket {
     ///
     /// # Errors
     ///
-    /// `EADDRINUSE` if a process listens on the socket, or if the file is not a socket. Otherwise the error
-    /// of the system.
+    /// `EADDRINUSE` if a process listens on the socket, or if the file is not a socket. Otherwise
+    /// the error of the system.
     pub fn bind(options: &IpcOptions) -> io::Result<Self> {
         let path = options.path.as_path();
         if path.as_os_str().is_empty() || path.as_os_str().len() > PATH_MAX {

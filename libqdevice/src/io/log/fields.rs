@@ -43,7 +43,8 @@ impl From<&Facts<'_>> for Fields {
 }
 
 impl Fields {
-    /// Returns the subject of a line. Repeats with the same reason and subject are rate-limited together.
+    /// Returns the subject of a line. Repeats with the same reason and subject are rate-limited
+    /// together.
     ///
     /// The port is omitted: two connections from one address are the same subject.
     pub(super) fn subject(&self) -> String {
@@ -107,7 +108,8 @@ impl Origin {
 }
 
 impl fmt::Display for Origin {
-    /// Writes the text that is appended to every log line: ` (cluster K, node_id 1, server 192.0.2.1:5403)`.
+    /// Writes the text that is appended to every log line:
+    /// ` (cluster K, node_id 1, server 192.0.2.1:5403)`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self {
             cluster,
@@ -123,7 +125,8 @@ pub(super) fn shorten(text: &mut String, max: usize) {
     text.truncate(prefix(text, max).len());
 }
 
-/// Whether a [subject](Fields::subject) is the connection to this peer. The failures of a program do not end with it.
+/// Whether a [subject](Fields::subject) is the connection to this peer. The failures of a program
+/// do not end with it.
 pub(super) fn is_connection_to(subject: &str, peer: &str) -> bool {
     let mut names = subject.rsplit('\n');
     let address = names.next();

@@ -14,7 +14,8 @@ pub(super) struct Line {
 }
 
 impl Line {
-    /// Creates a line with the current time. Escapes control characters, so that each event stays on one line.
+    /// Creates a line with the current time. Escapes control characters, so that each event stays
+    /// on one line.
     pub(super) fn new(level: Level, text: &str, fields: Fields) -> Self {
         Self {
             at: clock::wall_now(),

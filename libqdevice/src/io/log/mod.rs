@@ -64,7 +64,8 @@ pub struct Log(Arc<Relay>);
 static LOG: OnceLock<Arc<Relay>> = OnceLock::new();
 
 impl Log {
-    /// Starts the log of this process. In the system log, the lines have the facility daemon and the process id.
+    /// Starts the log of this process. In the system log, the lines have the facility daemon and
+    /// the process id.
     ///
     /// The system log is journald if it runs, else syslog.
     ///

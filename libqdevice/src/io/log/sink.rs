@@ -27,7 +27,8 @@ impl Sinks {
         );
         let named = std::env::var("JOURNAL_STREAM").unwrap_or_default();
         let place = match system {
-            // systemd has connected the stderr of the unit to the journal. Each line would appear twice.
+            // systemd has connected the stderr of the unit to the journal. Each line would appear
+            // twice.
             System::Journal(_) if is_journal(io::stderr().as_fd(), &named) => Place::Background,
             System::Journal(_) | System::Syslog(_) => place,
         };
@@ -60,7 +61,8 @@ impl Sinks {
     }
 }
 
-/// Whether the service manager connected this stream to the journal. [`systemd.exec(5)`: `JOURNAL_STREAM`]
+/// Whether the service manager connected this stream to the journal. [`systemd.exec(5)`:
+/// `JOURNAL_STREAM`]
 fn is_journal(stream: BorrowedFd<'_>, named: &str) -> bool {
     fstat(stream).is_ok_and(|stat| named == format!("{}:{}", stat.st_dev, stat.st_ino))
 }

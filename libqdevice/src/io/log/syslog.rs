@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 
 /// Output to syslog.
 ///
-/// The socket is opened for the first line and again after an error. So the syslog daemon may start later
-/// or restart.
+/// The socket is opened for the first line and again after an error. So the syslog daemon may start
+/// later or restart.
 #[derive(Debug)]
 pub(super) struct Syslog {
     path: PathBuf,

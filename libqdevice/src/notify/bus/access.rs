@@ -64,7 +64,8 @@ pub fn reload_certificates() -> fdo::Result<()> {
     kill_process(getpid(), Signal::HUP).map_err(|error| Error::Failed(error.to_string()))
 }
 
-/// Asks polkit for authorization. [polkit: `org.freedesktop.PolicyKit1.Authority.CheckAuthorization`]
+/// Asks polkit for authorization. [polkit:
+/// `org.freedesktop.PolicyKit1.Authority.CheckAuthorization`]
 async fn ask_polkit(
     connection: &Connection,
     sender: &str,

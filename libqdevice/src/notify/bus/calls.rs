@@ -72,8 +72,8 @@ impl Call {
 
 /// Answers a call.
 ///
-/// The daemon's own methods may wait for polkit, so they run in a task of their own. All others are answered one after
-/// another, because a list of all objects may take much memory.
+/// The daemon's own methods may wait for polkit, so they run in a task of their own. All others are
+/// answered one after another, because a list of all objects may take much memory.
 pub(super) async fn answer<S: BusService>(
     service: &Arc<S>,
     connection: &Connection,
@@ -214,7 +214,8 @@ fn machine_id() -> fdo::Result<String> {
     Ok(id.trim_end().to_owned())
 }
 
-/// All objects below the main one. They are created while they are written, because thousands take much memory.
+/// All objects below the main one. They are created while they are written, because thousands take
+/// much memory.
 struct ManagedObjects<S: BusService>(S::Reports);
 
 impl<S: BusService> Type for ManagedObjects<S> {

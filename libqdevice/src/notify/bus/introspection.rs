@@ -3,8 +3,8 @@
 use super::{BusService, Object};
 use std::collections::BTreeMap;
 
-/// Describes an object. Of the objects below it, only the names are listed: with some thousand clusters, the answer would
-/// be longer than the bus accepts.
+/// Describes an object. Of the objects below it, only the names are listed: with some thousand
+/// clusters, the answer would be longer than the bus accepts.
 pub(super) fn describe<S: BusService>(object: &Object, path: &str) -> String {
     let names = interfaces::<S>(object, path);
     let element = |name: &&str| {

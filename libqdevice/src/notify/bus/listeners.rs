@@ -7,8 +7,8 @@ use zbus::zvariant::{DynamicType, ObjectPath, Value};
 
 /// Programs that listen to the signals of a daemon, and what they know of its objects.
 ///
-/// Every state that is shown on the bus must first be [announced](Self::announce). Otherwise a program could read a value
-/// that changes back before the next signal, and keep it.
+/// Every state that is shown on the bus must first be [announced](Self::announce). Otherwise a
+/// program could read a value that changes back before the next signal, and keep it.
 #[derive(Debug)]
 pub struct Listeners {
     connection: Connection,
@@ -18,7 +18,8 @@ pub struct Listeners {
     announced: BTreeMap<Box<str>, Box<[Announced]>>,
 }
 
-/// Interface of an object, as announced. Has only hashes of the values, because thousands of objects take much memory.
+/// Interface of an object, as announced. Has only hashes of the values, because thousands of
+/// objects take much memory.
 #[derive(Debug, PartialEq)]
 struct Announced {
     /// Path of the object below its part.
@@ -41,14 +42,15 @@ impl Announced {
         }
     }
 
-    /// Whether this is the same interface of the same object at another time. An object whose constants differ is another
-    /// object.
+    /// Whether this is the same interface of the same object at another time. An object whose
+    /// constants differ is another object.
     fn is_same(&self, other: &Self) -> bool {
         let key = |one: &Self| (one.interface, one.hashes.first().copied());
         self.below == other.below && key(self) == key(other)
     }
 
-    /// Returns the variables of `interface` whose hashes differ from those that were announced `before`.
+    /// Returns the variables of `interface` whose hashes differ from those that were announced
+    /// `before`.
     fn changed_since<'a>(
         &self,
         before: &Self,
@@ -80,7 +82,8 @@ impl Listeners {
         self.announced.keys().map(AsRef::as_ref)
     }
 
-    /// Emits signals for everything that has changed in a part of the tree: the object `part` and those below it.
+    /// Emits signals for everything that has changed in a part of the tree: the object `part` and
+    /// those below it.
     pub async fn announce(&mut self, part: &str, objects: &Objects) -> zbus::Result<()> {
         let (mut new, mut interfaces) = (Vec::new(), Vec::new());
         for (path, of_object) in objects {
@@ -134,7 +137,8 @@ impl Listeners {
             .await
     }
 
-    /// Emits `PropertiesChanged`, unless both lists are empty. `invalidated` names properties without their values.
+    /// Emits `PropertiesChanged`, unless both lists are empty. `invalidated` names properties
+    /// without their values.
     pub async fn emit_properties(
         &self,
         path: &str,

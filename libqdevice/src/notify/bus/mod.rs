@@ -1,7 +1,7 @@
 //! D-Bus service: a thread that owns a well-known name, exports objects and emits signals.
 //!
-//! Each daemon implements [`BusService`] with its own objects and signals. If the bus is missing, slow or restarted,
-//! signals are lost and a line is logged. Votes are never affected.
+//! Each daemon implements [`BusService`] with its own objects and signals. If the bus is missing,
+//! slow or restarted, signals are lost and a line is logged. Votes are never affected.
 
 mod access;
 mod calls;
@@ -44,12 +44,13 @@ use zbus::{Connection, MessageStream, connection};
 
 /// Objects and methods of a daemon.
 ///
-/// The objects are not stored anywhere: every answer shows the state of the daemon at that time. Signals tell listeners what
-/// has changed since the last answer or signal.
+/// The objects are not stored anywhere: every answer shows the state of the daemon at that time.
+/// Signals tell listeners what has changed since the last answer or signal.
 pub trait BusService: Send + Sync + 'static {
     /// Well-known bus name. The names of all interfaces start with it.
     const NAME: &'static str;
-    /// Path of the main object, which emits all signals. The paths of the other objects start with it.
+    /// Path of the main object, which emits all signals. The paths of the other objects start with
+    /// it.
     const ROOT: &'static str;
     /// Interfaces in XML: the file in `dist/dbus/`.
     const DESCRIPTION: &'static str;
@@ -123,7 +124,8 @@ enum Fault {
 async fn run<S: BusService>(service: S, events: Subscriber) {
     let service = Arc::new(service);
     let mut pause = MIN_RETRY_DELAY;
-    // Each kind of failure is logged once, because a bus that shuts down returns a different text each time.
+    // Each kind of failure is logged once, because a bus that shuts down returns a different text
+    // each time.
     let mut logged = None;
     loop {
         let mut was_up = false;
@@ -319,7 +321,8 @@ fn closed() -> zbus::Error {
 
 /// Returns an id of this run of the daemon, unique on this machine.
 ///
-/// A new id tells listeners that the daemon has restarted and that sequence numbers start again at 1.
+/// A new id tells listeners that the daemon has restarted and that sequence numbers start again
+/// at 1.
 pub fn instance_id() -> String {
     format!(
         "{:x}-{:x}",

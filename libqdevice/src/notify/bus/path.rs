@@ -5,8 +5,8 @@ use std::fmt::Write as _;
 
 /// Returns the path of a cluster below `root`.
 ///
-/// The name is escaped as in sd-bus. Letters and digits stay, except a leading digit. Every other byte
-/// becomes `_` and two hexadecimal digits. An empty name becomes `_`.
+/// The name is escaped as in sd-bus. Letters and digits stay, except a leading digit. Every other
+/// byte becomes `_` and two hexadecimal digits. An empty name becomes `_`.
 pub fn cluster(root: &str, name: &ClusterName) -> String {
     format!("{root}/cluster/{}", cluster_element(name))
 }

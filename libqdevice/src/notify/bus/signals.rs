@@ -4,10 +4,11 @@ use crate::events::{EventKind, Record, Source};
 use std::collections::BTreeMap;
 use zbus::zvariant::{Structure, StructureBuilder, Value};
 
-/// Returns name and arguments of the signal for an event. `None` if the event only changes properties.
+/// Returns name and arguments of the signal for an event. `None` if the event only changes
+/// properties.
 ///
-/// The last arguments are the sequence number and the details. Details always contain `time` in microseconds since 1970,
-/// UTC, and `text` if the event has one.
+/// The last arguments are the sequence number and the details. Details always contain `time` in
+/// microseconds since 1970, UTC, and `text` if the event has one.
 pub fn signal(record: &Record) -> Option<(&'static str, Structure<'static>)> {
     let event = &record.event;
     let mut details = BTreeMap::from([("time", Value::from(record.at_ms.saturating_mul(1000)))]);

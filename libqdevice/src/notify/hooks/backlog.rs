@@ -6,7 +6,8 @@ use std::collections::VecDeque;
 use std::mem::discriminant;
 use std::sync::Arc;
 
-/// Deferred events of one hook, oldest first. Only the oldest is retried, so the cost of an outage does not grow with their number.
+/// Deferred events of one hook, oldest first. Only the oldest is retried, so the cost of an outage
+/// does not grow with their number.
 #[derive(Debug, Default)]
 pub(super) struct Backlog {
     /// Each event with the time of its first failure.
@@ -34,7 +35,8 @@ impl Backlog {
         })
     }
 
-    /// Returns the pause in milliseconds after a failure at `now`. It is as long as the outage so far, so it doubles up to its limit.
+    /// Returns the pause in milliseconds after a failure at `now`. It is as long as the outage so
+    /// far, so it doubles up to its limit.
     pub(super) fn pause(&self, now: Time) -> u64 {
         let outage = self
             .events

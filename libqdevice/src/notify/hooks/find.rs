@@ -82,7 +82,8 @@ pub(super) fn has_line(hook: &Path, wanted: &str) -> bool {
             .any(|line| line.trim_ascii() == wanted.as_bytes())
 }
 
-/// Returns `qdevice-hooks.d` for `qdevice/hooks.d`. Hooks there run too, and `pvecm qdevice remove` does not delete them.
+/// Returns `qdevice-hooks.d` for `qdevice/hooks.d`. Hooks there run too, and `pvecm qdevice remove`
+/// does not delete them.
 pub fn lasting_directory(path: &Path) -> Option<PathBuf> {
     if !path.ends_with("qdevice/hooks.d") {
         return None;
@@ -138,7 +139,8 @@ enum Kind {
     Other,
 }
 
-/// Returns the kind of the file at `path`, following symbolic links. `None` if the file does not exist.
+/// Returns the kind of the file at `path`, following symbolic links. `None` if the file does not
+/// exist.
 fn look(path: &Path, owner: u32) -> Result<Option<Kind>, Refusal> {
     let metadata = match fs::metadata(path) {
         Ok(metadata) => metadata,
@@ -179,7 +181,8 @@ fn entries(directory: &Path) -> io::Result<Vec<PathBuf>> {
     Ok(paths)
 }
 
-/// Returns whether the name is that of a backup, of a disabled hook, or of what an editor or package left.
+/// Returns whether the name is that of a backup, of a disabled hook, or of what an editor or
+/// package left.
 ///
 /// `run-parts` skips all names with a dot, but hooks such as `mail.py` are common.
 fn is_leftover(name: &str) -> bool {

@@ -7,19 +7,22 @@ use crate::report::HooksReport;
 use std::path::PathBuf;
 use tokio::sync::{mpsc, oneshot, watch};
 
-/// A mail, and the channel for its result. A job without a mail only asks whether there is a mail hook.
+/// A mail, and the channel for its result. A job without a mail only asks whether there is a mail
+/// hook.
 pub(super) type Job = (Option<Input>, oneshot::Sender<Delivery>);
 
 /// Returns the index of the hook that gets mails instead of events.
 ///
-/// There is only one, because the failure of one hook would make another send the same mail again and again.
+/// There is only one, because the failure of one hook would make another send the same mail again
+/// and again.
 pub(super) fn position(hooks: &[PathBuf]) -> Option<usize> {
     hooks
         .iter()
         .position(|hook| find::has_line(hook, "# corosync-hook: mail"))
 }
 
-/// Runs independently of the other hooks, so that a slow one delays no mail. The hooks in `path` must belong to `owner`.
+/// Runs independently of the other hooks, so that a slow one delays no mail. The hooks in `path`
+/// must belong to `owner`.
 pub(super) async fn serve(
     path: PathBuf,
     owner: u32,

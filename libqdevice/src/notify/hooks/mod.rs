@@ -1,8 +1,9 @@
 //! Hooks: programs of the administrator that run for every event. See docs/reference/hooks.md.
 //!
-//! A thread runs the hooks for one event at a time, so they see the events in order. Each hook has a time
-//! limit. If hooks are too slow, the oldest events are skipped, and the log says how many.
-//! A hook that asks for retries runs independently of the others, and so does the mail hook: see `retry` and `mail`.
+//! A thread runs the hooks for one event at a time, so they see the events in order. Each hook has
+//! a time limit. If hooks are too slow, the oldest events are skipped, and the log says how many.
+//! A hook that asks for retries runs independently of the others, and so does the mail hook: see
+//! `retry` and `mail`.
 
 mod backlog;
 mod find;
@@ -43,7 +44,8 @@ pub struct HookOptions {
     pub patience: Duration,
 }
 
-/// Finds the hooks that the daemon of this host runs at `path`: a program, or a directory of programs.
+/// Finds the hooks that the daemon of this host runs at `path`: a program, or a directory of
+/// programs.
 pub fn installed(path: &Path) -> Found {
     find::hooks(path, OWNER)
 }
@@ -88,7 +90,8 @@ impl HookControl {
         question.answer(Reply::json(&*self.report.borrow()), Then::Close);
     }
 
-    /// Runs the hooks for the event `hook-test`. The request `json test-hooks` is answered when they have ended.
+    /// Runs the hooks for the event `hook-test`. The request `json test-hooks` is answered when
+    /// they have ended.
     pub fn test(&self, source: Source, question: Question) {
         let (why, (_, question)) = match self.tests.try_send((source, question)) {
             Ok(()) => return,
@@ -208,7 +211,8 @@ impl Hooks {
         }
     }
 
-    /// Runs the ordinary hooks, and leaves the others and the answer to a task, because they may take minutes.
+    /// Runs the ordinary hooks, and leaves the others and the answer to a task, because they may
+    /// take minutes.
     async fn start_test(&mut self, source: Source, question: Question) {
         // The feed does not have this event, so it has no sequence number.
         let test = Arc::new(Record::new(

@@ -18,7 +18,8 @@ use tokio::time::{Instant, sleep_until};
 
 /// Whether a hook has the line that asks for retries. An unreadable one does not.
 ///
-/// An exit status alone cannot ask for them: older hooks pass on that of `sendmail` or `curl`, and expect to run only once.
+/// An exit status alone cannot ask for them: older hooks pass on that of `sendmail` or `curl`, and
+/// expect to run only once.
 pub(super) fn is_wanted_by(hook: &Path) -> bool {
     find::has_line(hook, "# corosync-hook: retry")
 }
@@ -86,7 +87,8 @@ impl Worker {
     }
 
     async fn handle(&mut self, record: Arc<Record>) {
-        // An alarm must arrive before its all-clear, so it gets another attempt at once, and the all-clear waits if that fails.
+        // An alarm must arrive before its all-clear, so it gets another attempt at once, and the
+        // all-clear waits if that fails.
         if self.backlog.has_predecessor_of(&record) {
             self.retry().await;
         }

@@ -78,7 +78,8 @@ impl Runner {
         Self { account, patience }
     }
 
-    /// Runs all hooks for an event in parallel and waits for the last one. Returns how each has ended.
+    /// Runs all hooks for an event in parallel and waits for the last one. Returns how each has
+    /// ended.
     pub(super) async fn run(
         self,
         hooks: Vec<PathBuf>,
@@ -165,7 +166,8 @@ impl Runner {
 /// Variables that do not apply are omitted.
 fn environment(record: &Record, mode: Mode) -> Vec<(&'static str, String)> {
     let event = &record.event;
-    // Copies of the mail hook of 4.0.0-rc.7 ask for retries, and put the JSON into one line of the mail.
+    // Copies of the mail hook of 4.0.0-rc.7 ask for retries, and put the JSON into one line of the
+    // mail.
     let json = match mode {
         Mode::Once => record.json(),
         Mode::Retried | Mode::Test => record.json_for_mail(),
@@ -198,7 +200,8 @@ enum Ended {
     TimedOut,
 }
 
-/// Runs a hook, and waits for the processes that it leaves behind. Kills them all at the time limit.
+/// Runs a hook, and waits for the processes that it leaves behind. Kills them all at the time
+/// limit.
 ///
 /// `stdout` receives the pipe, if the command has one.
 async fn execute(
@@ -286,10 +289,12 @@ const EX_TEMPFAIL: i32 = 75;
 /// Exit status of the mail hook if it has sent the mail despite a mistake in its settings.
 const EX_CONFIG: i32 = 78;
 
-/// Gives a hook with retries two minutes by default. Without DNS, a mail server waits for several lookups in a row.
+/// Gives a hook with retries two minutes by default. Without DNS, a mail server waits for several
+/// lookups in a row.
 const RETRY_PATIENCE_FACTOR: u32 = 12;
 
-/// Interval at which the processes that a hook has left behind are checked. No signal reports their end.
+/// Interval at which the processes that a hook has left behind are checked. No signal reports their
+/// end.
 const GROUP_POLL: Duration = Duration::from_millis(10);
 
 /// Time between SIGTERM and SIGKILL.

@@ -62,7 +62,8 @@ impl Case<'_> {
         Words::new(Code::Joining, text, by_hand(remedy))
     }
 
-    /// The nodes agree only on equal lists. Without an agreement, each of them counts whatever answers under its names.
+    /// The nodes agree only on equal lists. Without an agreement, each of them counts whatever
+    /// answers under its names.
     pub(super) fn other_host_names(&self) -> Words {
         let others = &self.report.other_host_names;
         let text = format!(

@@ -53,7 +53,8 @@ impl<'a> Case<'a> {
         }
     }
 
-    /// Returns two names in corosync.conf that lead to the same arbiter, which accepts only one connection of a node.
+    /// Returns two names in corosync.conf that lead to the same arbiter, which accepts only one
+    /// connection of a node.
     pub(super) fn duplicate_names(&self) -> Option<(&str, &str)> {
         let is_configured = |host| {
             self.report
@@ -68,7 +69,8 @@ impl<'a> Case<'a> {
         })
     }
 
-    /// Whether the next step is to run `join` on other nodes. The nodes that are up must first agree among themselves.
+    /// Whether the next step is to run `join` on other nodes. The nodes that are up must first
+    /// agree among themselves.
     pub(super) fn waits_for_join(&self) -> bool {
         let missing = self.report.awaited_after_join(&[AwaitedFor::Connection]);
         let disagreements = [AwaitedFor::Configuration, AwaitedFor::OtherServer];

@@ -10,7 +10,8 @@ use crate::report::health::NoTakeOver;
 use crate::report::phrases::{sentence, set_arbiters};
 
 impl Case<'_> {
-    /// Without an agreement, a new arbiter waits for all nodes, because the earlier one could still give them the vote.
+    /// Without an agreement, a new arbiter waits for all nodes, because the earlier one could still
+    /// give them the vote.
     pub(super) fn earlier_server(&self) -> Words {
         let hosts = self.hosts(|one| one.link.replaces_server);
         Words::new(
@@ -81,7 +82,8 @@ impl Case<'_> {
         };
         let is_lost =
             |one: &BackingServer| change.configured.contains(&one.host) && !one.is_connected();
-        // The new name of a connected arbiter has no connection of its own, but the node does not wait for that.
+        // The new name of a connected arbiter has no connection of its own, but the node does not
+        // wait for that.
         let is_unready = change
             .awaited
             .iter()
@@ -139,7 +141,8 @@ impl Case<'_> {
         (Some(text), remedy)
     }
 
-    /// Names the members that the name of a new arbiter leads to another server. News of other nodes may be outdated.
+    /// Names the members that the name of a new arbiter leads to another server. News of other
+    /// nodes may be outdated.
     fn at_other_server(&self, change: &AgreementReport) -> Option<String> {
         let awaited = change.awaited.iter();
         let elsewhere: Vec<NodeId> = awaited
@@ -188,9 +191,11 @@ impl Case<'_> {
     }
 }
 
-/// Returns the fix for nodes that still have the agreed arbiters in their file, while this node has others.
+/// Returns the fix for nodes that still have the agreed arbiters in their file, while this node has
+/// others.
 ///
-/// A node that has joined again may have only the arbiter of its token. The other nodes must not follow it by default.
+/// A node that has joined again may have only the arbiter of its token. The other nodes must not
+/// follow it by default.
 fn same_arbiters(change: &AgreementReport, others: &str) -> String {
     let old = set_arbiters(&change.servers);
     let new = set_arbiters(&change.configured);

@@ -1,4 +1,5 @@
-//! The table of everything that an arbiter can find wrong with the nodes of a cluster. Its alarms and its doctor are derived from it.
+//! The table of everything that an arbiter can find wrong with the nodes of a cluster. Its alarms
+//! and its doctor are derived from it.
 
 use crate::base::{NodeId, Vote};
 use crate::report::health::{Condition, HealthLevel, HealthState};
@@ -52,13 +53,15 @@ impl ClusterDiagnosis {
         }
     }
 
-    /// Whether rejected clients can explain why nodes are not connected. They cannot if the other nodes have lost them too.
+    /// Whether rejected clients can explain why nodes are not connected. They cannot if the other
+    /// nodes have lost them too.
     pub fn may_be_rejected(&self) -> bool {
         !self.apart.is_empty()
     }
 }
 
-/// Returns the level of a cluster as far as its server knows it. `report` is `None` if no node is connected.
+/// Returns the level of a cluster as far as its server knows it. `report` is `None` if no node is
+/// connected.
 pub fn cluster_condition(report: Option<&ClusterReport>) -> Condition {
     let Some(report) = report else {
         return Condition {

@@ -38,7 +38,8 @@ impl<'a> Diagnosis<'a> {
         Self { case, matches }
     }
 
-    /// Returns all problems that are present. A report cannot show a clean shutdown, so every absent node is missing.
+    /// Returns all problems that are present. A report cannot show a clean shutdown, so every
+    /// absent node is missing.
     pub(crate) fn problems(&self) -> BTreeSet<Problem> {
         let matches = self.matches.iter();
         matches.flat_map(|found| self.raised_by(found)).collect()

@@ -19,7 +19,8 @@ impl Case<'_> {
         Words::new(Code::Forced, text, by_hand(remedy))
     }
 
-    /// Proposes a command that ends the lack of quorum without the absent nodes. `cause` says why no arbiter is connected.
+    /// Proposes a command that ends the lack of quorum without the absent nodes. `cause` says why
+    /// no arbiter is connected.
     pub(super) fn force_as_last_resort(&self, cause: Code) -> Option<String> {
         let answers = |one: &BackingServer| one.counts && one.is_connected();
         let may_help = cause == Code::NoArbiter
@@ -50,7 +51,8 @@ impl Case<'_> {
         })
     }
 
-    /// Without votequorum, assumes the usual votes. The daemon checks the real ones when it gets the command.
+    /// Without votequorum, assumes the usual votes. The daemon checks the real ones when it gets
+    /// the command.
     fn has_enough_votes_with_device(&self) -> bool {
         if let Some(view) = self.votequorum {
             let votes: u64 = view.members().map(|node| u64::from(node.votes)).sum();

@@ -9,7 +9,8 @@ impl Case<'_> {
     /// Describes the wait for the decision of the connected arbiters.
     pub(super) fn undecided(&self) -> Words {
         let hosts = self.hosts(|one| one.counts && one.is_connected());
-        // The arbiter cannot decide while a broken link keeps an absent node from completing its ring.
+        // The arbiter cannot decide while a broken link keeps an absent node from completing its
+        // ring.
         let links = if self.absent.is_empty() {
             ""
         } else {

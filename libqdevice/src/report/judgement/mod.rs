@@ -1,7 +1,8 @@
 //! Judges the health of a node from its report, which may come from an older daemon.
 //!
-//! `rules` has the table from which `diagnosis` derives the problems of a node. `wording`, `link`, `change`, `agreement` and
-//! `forced` then put the most urgent one into words. `cluster` has the table for an arbiter's view of a cluster.
+//! `rules` has the table from which `diagnosis` derives the problems of a node. `wording`, `link`,
+//! `change`, `agreement` and `forced` then put the most urgent one into words. `cluster` has the
+//! table for an arbiter's view of a cluster.
 
 mod agreement;
 mod case;
@@ -52,7 +53,8 @@ pub fn node_condition(report: &DeviceReport) -> Condition {
     }
 }
 
-/// Checks whether an administrator may let the arbiters in corosync.conf count without the other nodes.
+/// Checks whether an administrator may let the arbiters in corosync.conf count without the other
+/// nodes.
 pub fn check_take_over(report: &DeviceReport) -> Result<(), NoTakeOver> {
     Case::new(report, None).check_take_over()
 }

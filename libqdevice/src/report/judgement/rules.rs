@@ -1,4 +1,5 @@
-//! The table of everything that can be wrong with a node. `status`, the log and the alarms are all derived from it.
+//! The table of everything that can be wrong with a node. `status`, the log and the alarms are all
+//! derived from it.
 
 use super::case::{Case, Words, denies_vote, is_missing, is_slow};
 use crate::base::Heuristics;
@@ -9,7 +10,8 @@ use crate::report::health::HealthState;
 
 pub(super) struct Rule {
     pub(super) state: HealthState,
-    /// Returns `None` unless the rule applies, and `Severity::Ok` if the problem is too recent for `status` to show it.
+    /// Returns `None` unless the rule applies, and `Severity::Ok` if the problem is too recent for
+    /// `status` to show it.
     pub(super) severity: fn(&Case<'_>) -> Option<Severity>,
     pub(super) raises: Raises,
     pub(super) words: fn(&Case<'_>) -> Words,
@@ -190,7 +192,8 @@ fn joining(case: &Case<'_>) -> Option<Severity> {
     warning_if(case.report.joining.is_some() && (case.waits_for_join() || !has_other_cause))
 }
 
-/// A full disk is reported only if a change or the first vote waits for it, or if everything else works.
+/// A full disk is reported only if a change or the first vote waits for it, or if everything else
+/// works.
 fn cannot_store(case: &Case<'_>) -> Option<Severity> {
     if case.report.storage.as_ref()?.failing.is_empty() {
         return None;

@@ -1,4 +1,5 @@
-//! Cases that running daemons show only for a moment, or only in earlier releases. `e2e/tests/observed/health.rs` has the others.
+//! Cases that running daemons show only for a moment, or only in earlier releases.
+//! `e2e/tests/observed/health.rs` has the others.
 
 use super::*;
 use crate::report::checks::Severity;

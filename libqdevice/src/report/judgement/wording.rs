@@ -1,4 +1,5 @@
-//! Descriptions and fixes for the rules about votes, nodes and settings. Each is called only if its rule applies.
+//! Descriptions and fixes for the rules about votes, nodes and settings. Each is called only if its
+//! rule applies.
 
 use super::case::{Case, TAKE_OVER, Words, denies_vote};
 use crate::base::Heuristics;
@@ -245,7 +246,8 @@ impl Case<'_> {
     }
 }
 
-/// Whether a node that the arbiter has chosen casts no vote, because votequorum has ended its wait for all nodes too early.
+/// Whether a node that the arbiter has chosen casts no vote, because votequorum has ended its wait
+/// for all nodes too early.
 fn has_lost_wait(view: &QuorumView) -> bool {
     view.has_flag("wait-for-all") && !view.has_vote(view.node)
 }
@@ -262,6 +264,7 @@ pub fn apart_fix(who: &str) -> String {
 /// Second fix for a partition that waits for all nodes.
 pub const CANCEL_WAIT: &str = "If you are sure that the missing nodes are down, run corosync-cmapctl -s quorum.cancel_wait_for_all u8 1";
 
-/// Fix for rings that never complete. Restarting a daemon would end the wait that protects diskless SBD.
+/// Fix for rings that never complete. Restarting a daemon would end the wait that protects diskless
+/// SBD.
 pub const BROKEN_LINK_FIX: &str = "repair the network between the nodes (corosync-cfgtool -s on each node shows its links), or \
     power off a node at one end of the broken link. Do not restart the daemons or the arbiter";

@@ -8,13 +8,15 @@ use crate::server::{PeerId, Refusal, ServerConfig};
 use crate::wire::{Init, InitReply, MsgType, OptType, algorithm_number, algorithm_of};
 use std::sync::Arc;
 
-/// Validates an INIT request, and returns the cluster name and the client's details. The checks run in the same order as in the C program.
+/// Validates an INIT request, and returns the cluster name and the client's details. The checks run
+/// in the same order as in the C program.
 ///
 /// A valid heartbeat takes effect even if the client is then rejected.
 ///
 /// # Errors
 ///
-/// Fails if an option is invalid or missing. The error describes the last invalid option, or the first missing option if none is invalid.
+/// Fails if an option is invalid or missing. The error describes the last invalid option, or the
+/// first missing option if none is invalid.
 pub(in crate::server) fn check_init<'a>(
     id: PeerId,
     request: &'a Init,
@@ -34,7 +36,8 @@ pub(in crate::server) fn check_init<'a>(
     let node = check.require(request.node, "node id set");
     let ring = check.require(request.ring, "ring id set");
     let heartbeat = match request.heartbeat {
-        // If there is already an error, a missing heartbeat is treated as 0 and rejected as too short.
+        // If there is already an error, a missing heartbeat is treated as 0 and rejected as too
+        // short.
         None if check.error.is_some() => Some(Millis(0)),
         heartbeat => check.require(heartbeat, "heartbeat interval set"),
     };
@@ -80,7 +83,8 @@ fn wire_size(bytes: impl TryInto<u32>) -> u32 {
     bytes.try_into().unwrap_or(u32::MAX)
 }
 
-/// Builds the reply to INIT. The reply lists the server's capabilities even if the client is rejected.
+/// Builds the reply to INIT. The reply lists the server's capabilities even if the client is
+/// rejected.
 pub(in crate::server) fn init_reply(
     request: &Init,
     result: Result<(), Refusal>,
@@ -106,7 +110,8 @@ pub(in crate::server) fn init_reply(
         reply.supported_messages = Some(messages);
     }
     if request.supported_options.is_some() {
-        // Leases are only for clients that support them, and only if the server waits for a lease to end.
+        // Leases are only for clients that support them, and only if the server waits for a lease
+        // to end.
         let offers_leases = lists_option(request, OptType::Lease) && config.waits_for_lost_nodes();
         let options = OptType::offered()
             .filter(|option| offers_leases || !matches!(option, OptType::Lease | OptType::ServerId))

@@ -1,4 +1,5 @@
-//! Limits on connections, and the messages that lead to admission: PREINIT, STARTTLS and INIT. [C: qnetd-client-msg-received.c]
+//! Limits on connections, and the messages that lead to admission: PREINIT, STARTTLS and INIT. [C:
+//! qnetd-client-msg-received.c]
 
 mod init;
 
@@ -22,8 +23,8 @@ pub(super) struct Admission {
 }
 
 impl Admission {
-    /// Returns whether the server can accept another connection. `connected` is the number of open connections. Logs a message if the limit is
-    /// reached.
+    /// Returns whether the server can accept another connection. `connected` is the number of open
+    /// connections. Logs a message if the limit is reached.
     pub(super) fn check_connection(
         &self,
         address: &str,
@@ -63,7 +64,8 @@ impl Admission {
             .is_some_and(|certificate| self.revoked.contains(certificate))
     }
 
-    /// Logs a warning if an admitted client has no verified certificate. The warning is logged once per cluster, and only if the server supports TLS.
+    /// Logs a warning if an admitted client has no verified certificate. The warning is logged once
+    /// per cluster, and only if the server supports TLS.
     pub(super) fn warn_if_unprotected(
         &mut self,
         cluster: &ClusterName,
@@ -112,7 +114,8 @@ pub(super) fn on_preinit(
 
 /// Handles STARTTLS by starting the TLS handshake. No separate reply is sent.
 ///
-/// STARTTLS is only allowed before the client is admitted, because the certificate is checked during admission.
+/// STARTTLS is only allowed before the client is admitted, because the certificate is checked
+/// during admission.
 pub(super) fn on_start_tls(
     id: PeerId,
     connection: &mut Connection,
@@ -132,9 +135,10 @@ pub(super) fn on_start_tls(
     Ok(())
 }
 
-/// Maximum length of a cluster name, in bytes. This limits memory use, because the server stores a cluster name for every connection.
+/// Maximum length of a cluster name, in bytes. This limits memory use, because the server stores a
+/// cluster name for every connection.
 const MAX_NAME: usize = 255;
 
-/// Maximum number of clusters for which the server warns about unprotected clients. The server remembers each of these clusters, and anyone can
-/// invent cluster names, so a limit is needed.
+/// Maximum number of clusters for which the server warns about unprotected clients. The server
+/// remembers each of these clusters, and anyone can invent cluster names, so a limit is needed.
 const LOGGED_MAX: usize = 1000;

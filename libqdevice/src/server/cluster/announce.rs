@@ -17,7 +17,8 @@ impl Cluster {
         self.judge.deferred_until().or(handover)
     }
 
-    /// Decides after the wait for a merge has expired, or sends the votes that the grant of a disconnected node has delayed.
+    /// Decides after the wait for a merge has expired, or sends the votes that the grant of a
+    /// disconnected node has delayed.
     pub(in crate::server) fn handle_timeout(&mut self, turn: &mut Turn<'_>) {
         if let (Some(_), Some(&node)) = (self.judge.deferred_until(), self.members.keys().next()) {
             self.decide((Trigger::Time, node), turn);

@@ -22,7 +22,8 @@ pub(in crate::server) struct Candidate<'a> {
 }
 
 impl Candidate<'_> {
-    /// Returns what the client says about its cluster. That counts if it is the first node to connect.
+    /// Returns what the client says about its cluster. That counts if it is the first node to
+    /// connect.
     pub(in crate::server) fn as_first_node(&self) -> FirstNode {
         FirstNode {
             algorithm: self.algorithm,

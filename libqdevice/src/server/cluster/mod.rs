@@ -1,4 +1,5 @@
-//! One cluster: the sessions and reports of its connected nodes, and the votes that they get. [C: qnetd-cluster.c]
+//! One cluster: the sessions and reports of its connected nodes, and the votes that they get. [C:
+//! qnetd-cluster.c]
 
 mod announce;
 mod candidate;
@@ -157,10 +158,12 @@ impl Cluster {
         }
     }
 
-    /// Whether an INIT comes from the process of a connected node, on a connection that is protected at least as well.
+    /// Whether an INIT comes from the process of a connected node, on a connection that is
+    /// protected at least as well.
     ///
-    /// A firewall may have reset the old connection only for the node. The node then needs its vote back at once. The C server
-    /// takes it for a duplicate until the timeout. A C node would not keep its vote anyway.
+    /// A firewall may have reset the old connection only for the node. The node then needs its vote
+    /// back at once. The C server takes it for a duplicate until the timeout. A C node would not
+    /// keep its vote anyway.
     pub(super) fn is_return_of_node(
         &self,
         node: NodeId,
@@ -173,7 +176,8 @@ impl Cluster {
             return false;
         };
         let is_same_process = match self.relay.origin(node, init) {
-            // The address does not matter: two clusters of one name may be behind one NAT, and a node may have two networks.
+            // The address does not matter: two clusters of one name may be behind one NAT, and a
+            // node may have two networks.
             Origin::SameProcess => true,
             Origin::Unnumbered => {
                 host_of(&session.address) == host_of(address)
@@ -185,7 +189,8 @@ impl Cluster {
         is_same_process && protection >= session.protection
     }
 
-    /// Records a message of a node with a lease. Without another one by `silent_after`, its partition loses a tie.
+    /// Records a message of a node with a lease. Without another one by `silent_after`, its
+    /// partition loses a tie.
     pub(super) fn on_heard(&mut self, node: NodeId, silent_after: Time) {
         if let Some(member) = self.members.get_mut(&node) {
             member.silent_after = Some(silent_after);
@@ -194,7 +199,8 @@ impl Cluster {
 
     /// Gives corosync time to merge the ring of a node that has just returned from an outage.
     ///
-    /// Only a node with a lease speaks often enough, and keeps its vote long enough, to profit from that.
+    /// Only a node with a lease speaks often enough, and keeps its vote long enough, to profit from
+    /// that.
     pub(super) fn expect_merge(&mut self, now: Time, node: NodeId, heartbeat: Millis) {
         if let Some(expiry) = self.guard.expiry(node).filter(|expiry| expiry.is_leased()) {
             let ring_time = expiry.ring_time().unwrap_or(Millis(0));
@@ -203,7 +209,8 @@ impl Cluster {
         }
     }
 
-    /// Removes a disconnected node. Call [`decide`](Self::decide) after the last node that has disconnected at this time.
+    /// Removes a disconnected node. Call [`decide`](Self::decide) after the last node that has
+    /// disconnected at this time.
     pub(super) fn remove(
         &mut self,
         node: NodeId,
@@ -305,7 +312,8 @@ impl Cluster {
         })
     }
 
-    /// Checks whether an administrator may let this server arbitrate the cluster without its absent nodes.
+    /// Checks whether an administrator may let this server arbitrate the cluster without its absent
+    /// nodes.
     pub(super) fn check_take_over(&self) -> Result<(), NoTakeOver> {
         match self.relay.check_take_over() {
             Err(NoTakeOver::Unnecessary) if self.guard.awaits_nodes() => Ok(()),

@@ -1,6 +1,7 @@
 //! Passes texts between the nodes of a cluster. With them, the nodes agree on their arbiters.
 //!
-//! The server does not read them, except for its reports and the question whether a take-over is safe.
+//! The server does not read them, except for its reports and the question whether a take-over is
+//! safe.
 
 use super::candidate::{Candidate, lists_relay};
 use crate::base::{Millis, NodeId, Time};
@@ -99,7 +100,8 @@ impl ClusterRelay {
             .is_some_and(|announcement| announcement.is_joining)
     }
 
-    /// Whether an INIT comes from a process that is connected under another name of this server. Diagnostic only.
+    /// Whether an INIT comes from a process that is connected under another name of this server.
+    /// Diagnostic only.
     pub(in crate::server) fn is_second_name(&self, init: &Init) -> bool {
         init.node
             .and_then(|node| self.speaker(node))
@@ -125,7 +127,8 @@ impl ClusterRelay {
         }
     }
 
-    /// Passes the texts of all other nodes to a new one. If it does not support the relay, tells that to the others.
+    /// Passes the texts of all other nodes to a new one. If it does not support the relay, tells
+    /// that to the others.
     pub(in crate::server) fn introduce(&self, id: NodeId, turn: &mut Turn<'_>) {
         let Some(new) = self.nodes.get(&id) else {
             return;
@@ -146,7 +149,8 @@ impl ClusterRelay {
 
     /// Stores the text of a node and passes it to the others.
     ///
-    /// Discards a long text. Does not pass on texts that follow one another too quickly; the nodes repeat them.
+    /// Discards a long text. Does not pass on texts that follow one another too quickly; the nodes
+    /// repeat them.
     pub(super) fn on_text(&mut self, id: NodeId, text: &[u8], turn: &mut Turn<'_>) {
         let Some(speaker) = self
             .nodes
@@ -182,7 +186,8 @@ impl ClusterRelay {
         }
     }
 
-    /// Returns the other nodes that may hear this one. With less protection, anybody could talk to nodes that have certificates.
+    /// Returns the other nodes that may hear this one. With less protection, anybody could talk to
+    /// nodes that have certificates.
     fn equally_protected(&self, id: NodeId) -> impl Iterator<Item = (NodeId, &Node)> {
         let protection = self.nodes.get(&id).map(|node| node.protection);
         self.nodes
@@ -204,7 +209,8 @@ impl ClusterRelay {
             .filter(|(_, _, announcement)| !announcement.counts_wanted())
     }
 
-    /// Whether this server does not count, because nodes have agreed on other ones that do not answer.
+    /// Whether this server does not count, because nodes have agreed on other ones that do not
+    /// answer.
     pub(super) fn awaits_agreement(&self) -> bool {
         self.nodes_with_other_arbiters()
             .any(|(_, _, announcement)| !announcement.has_agreed_arbiters)
@@ -231,7 +237,8 @@ impl ClusterRelay {
         result
     }
 
-    /// Asks one of the nodes that count other arbiters to start a new agreement. The others follow it.
+    /// Asks one of the nodes that count other arbiters to start a new agreement. The others follow
+    /// it.
     ///
     /// Returns false if there is none.
     pub(in crate::server) fn ask_for_take_over(&self, turn: &mut Turn<'_>) -> bool {

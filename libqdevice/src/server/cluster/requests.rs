@@ -139,7 +139,8 @@ impl Cluster {
         Ok((ballot, VoteMessage::NodeListReply { kind, delay }))
     }
 
-    /// Returns how long the ACK for a node waits for grants that an earlier server process may have given.
+    /// Returns how long the ACK for a node waits for grants that an earlier server process may have
+    /// given.
     ///
     /// `None` if it does not, and for a C node.
     fn delay_after_start(&self, node: NodeId, now: Time) -> Option<Millis> {
@@ -240,7 +241,8 @@ impl Cluster {
         Ok(Member::clone(member))
     }
 
-    /// Decides on the votes after a report, then stores the report. Returns the vote for the reply to request `seq`.
+    /// Decides on the votes after a report, then stores the report. Returns the vote for the reply
+    /// to request `seq`.
     ///
     /// # Errors
     ///

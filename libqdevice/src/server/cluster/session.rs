@@ -17,7 +17,8 @@ pub(in crate::server) struct Session {
     pub(super) farewells: Diagnostic<Farewells>,
 }
 
-/// Statements of a client about its end. It makes both at a clean stop, but keeps its vote at a restart.
+/// Statements of a client about its end. It makes both at a clean stop, but keeps its vote at a
+/// restart.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Farewells {
     pub(super) is_ending: bool,

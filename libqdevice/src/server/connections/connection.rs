@@ -76,7 +76,8 @@ impl Connection {
         self.stage == Stage::New
     }
 
-    /// Returns the cluster name from the client's PREINIT message. Returns `None` before PREINIT, and once the client has been admitted.
+    /// Returns the cluster name from the client's PREINIT message. Returns `None` before PREINIT,
+    /// and once the client has been admitted.
     pub(in crate::server) const fn requested_cluster(&self) -> Option<&ClusterName> {
         match &self.stage {
             Stage::Named(name) => Some(name),
@@ -126,7 +127,8 @@ impl Connection {
     ///
     /// # Errors
     ///
-    /// Fails if TLS is required but not active, or if the certificate is missing or does not match the cluster.
+    /// Fails if TLS is required but not active, or if the certificate is missing or does not match
+    /// the cluster.
     pub(in crate::server) fn check_tls(
         &self,
         config: &ServerConfig,
@@ -152,8 +154,8 @@ impl Connection {
         self.contact
     }
 
-    /// Whether the client's next echo request is overdue. This is only meaningful for nodes with leases, because C nodes send echo requests
-    /// less often.
+    /// Whether the client's next echo request is overdue. This is only meaningful for nodes with
+    /// leases, because C nodes send echo requests less often.
     pub(in crate::server) fn has_missed_echo(&self, now: Time) -> bool {
         now > self.silent_after()
     }

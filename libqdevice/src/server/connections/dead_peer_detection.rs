@@ -3,7 +3,8 @@ use crate::base::{Deadlines, Millis, Time, vote_times};
 use crate::server::{PeerId, QnetdSettings};
 use crate::settings::Coefficient;
 
-/// Dead peer detection: finds clients that have been silent for too long. [C: qnetd-client-dpd-timer.c]
+/// Dead peer detection: finds clients that have been silent for too long. [C:
+/// qnetd-client-dpd-timer.c]
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(super) struct DeadPeerDetection {
     /// Timeout as a multiple of the heartbeat interval; `None` if dead peer detection is off.
@@ -25,7 +26,8 @@ impl DeadPeerDetection {
         }
     }
 
-    /// Returns the timeout for a client with this heartbeat, or `None` if the timeout would exceed [`MAX_TIMEOUT`].
+    /// Returns the timeout for a client with this heartbeat, or `None` if the timeout would exceed
+    /// [`MAX_TIMEOUT`].
     pub(super) fn timeout(&self, heartbeat: Millis) -> Option<Millis> {
         let Some(coefficient) = self.coefficient else {
             return Some(heartbeat);
@@ -34,9 +36,11 @@ impl DeadPeerDetection {
         (timeout <= MAX_TIMEOUT).then_some(timeout)
     }
 
-    /// Returns when the client will be disconnected if it stays silent, and the length of its timeout. Returns `None` if the client never times out.
+    /// Returns when the client will be disconnected if it stays silent, and the length of its
+    /// timeout. Returns `None` if the client never times out.
     ///
-    /// A client with a lease times out even if dead peer detection is off, because the client itself abandons the connection when its lease expires.
+    /// A client with a lease times out even if dead peer detection is off, because the client
+    /// itself abandons the connection when its lease expires.
     pub(super) fn end_of(&self, connection: &Connection) -> Option<(Time, Millis)> {
         let contact = connection.contact();
         let timeout = match self.coefficient {
@@ -49,7 +53,8 @@ impl DeadPeerDetection {
 
     /// Schedules the next timeout check for a client.
     ///
-    /// Incoming messages do not move the scheduled check. Instead, a check that finds a recent message schedules another check.
+    /// Incoming messages do not move the scheduled check. Instead, a check that finds a recent
+    /// message schedules another check.
     pub(super) fn watch(&mut self, peer: PeerId, connection: &Connection) {
         if let Some((end, _)) = self.end_of(connection) {
             self.deadlines.set(peer, end);

@@ -71,7 +71,8 @@ impl Connections {
     ///
     /// # Errors
     ///
-    /// Fails if the heartbeat is outside the configured limits, or too long for dead peer detection.
+    /// Fails if the heartbeat is outside the configured limits, or too long for dead peer
+    /// detection.
     pub(super) fn timeout_for(
         &self,
         heartbeat: Millis,
@@ -84,7 +85,8 @@ impl Connections {
         }
     }
 
-    /// Sets the heartbeat that a client has just announced. Returns the previous heartbeat, or `None` if the connection has ended.
+    /// Sets the heartbeat that a client has just announced. Returns the previous heartbeat, or
+    /// `None` if the connection has ended.
     ///
     /// # Errors
     ///

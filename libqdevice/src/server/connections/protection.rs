@@ -16,15 +16,18 @@ pub(super) enum Tls {
     Up(Option<ClientCertificate>),
 }
 
-/// Checks a client's TLS state and certificate. Almost every message must pass this check before it is processed.
+/// Checks a client's TLS state and certificate. Almost every message must pass this check before it
+/// is processed.
 ///
-/// If a certificate is required, one of its names must match the client's cluster name, ignoring case.
+/// If a certificate is required, one of its names must match the client's cluster name, ignoring
+/// case.
 ///
 /// [C: qnetd-client-msg-received.c, `..._check_tls`]
 ///
 /// # Errors
 ///
-/// Fails if TLS is required but not active, or if the certificate is missing or does not match the cluster.
+/// Fails if TLS is required but not active, or if the certificate is missing or does not match the
+/// cluster.
 pub(super) fn check_tls(
     config: &ServerConfig,
     tls: &Tls,
@@ -46,13 +49,16 @@ pub(super) fn check_tls(
     }
 }
 
-/// Prevents a client from using another cluster's certificate when the two cluster names differ only in case.
+/// Prevents a client from using another cluster's certificate when the two cluster names differ
+/// only in case.
 ///
-/// Clients are only checked before admission, so that a newly connected cluster cannot cause a working cluster to be disconnected.
+/// Clients are only checked before admission, so that a newly connected cluster cannot cause a
+/// working cluster to be disconnected.
 ///
 /// # Errors
 ///
-/// Fails if the certificate exactly matches the name of another connected cluster, but not the name of the client's cluster.
+/// Fails if the certificate exactly matches the name of another connected cluster, but not the name
+/// of the client's cluster.
 pub(super) fn check_spelling(
     config: &ServerConfig,
     tls: &Tls,

@@ -3,7 +3,8 @@ use crate::base::{ClusterName, Time, Vote};
 use crate::report::{Counts, VotesSent};
 use std::collections::{BTreeMap, VecDeque};
 
-/// Histories of clusters without connected nodes, and counters, for diagnostics only. Memory use is bounded.
+/// Histories of clusters without connected nodes, and counters, for diagnostics only. Memory use is
+/// bounded.
 #[derive(Debug, Clone, Default)]
 pub(in crate::server) struct ServerHistory {
     /// Number of decisions kept per cluster.
@@ -81,8 +82,8 @@ impl ServerHistory {
         kept.map(|(_, history)| history).unwrap_or_default()
     }
 
-    /// Keeps the history of a cluster whose last node has disconnected. Removes the oldest one beyond
-    /// [`DISCONNECTED_MAX`].
+    /// Keeps the history of a cluster whose last node has disconnected. Removes the oldest one
+    /// beyond [`DISCONNECTED_MAX`].
     pub(in crate::server) fn keep(&mut self, cluster: ClusterName, history: ClusterHistory) {
         if self.disconnected.len() == DISCONNECTED_MAX {
             self.disconnected.pop_front();

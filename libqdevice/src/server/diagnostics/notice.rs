@@ -72,14 +72,16 @@ pub enum Notice {
         /// End of its vote. `None` if it had none.
         change: Option<VoteChange>,
         reason: DisconnectReason,
-        /// Whether it has withdrawn its vote and announced the end of its process. A C node never does.
+        /// Whether it has withdrawn its vote and announced the end of its process. A C node never
+        /// does.
         is_clean_stop: bool,
         /// Whether the client was the last node of its cluster.
         is_last: bool,
     },
     #[error("Disconnecting all clients (server is going down)")]
     GoingDown,
-    /// A node tested the connection without joining its cluster, as `corosync-qdevice-net-certutil --check` does.
+    /// A node tested the connection without joining its cluster, as
+    /// `corosync-qdevice-net-certutil --check` does.
     #[error("Client {0} tested the connection")]
     Tested(ClientInfo),
     #[error("{1}. Sending error reply to client {0}")]
@@ -120,7 +122,8 @@ pub enum Notice {
         /// Node ids in the report, for example the membership.
         nodes: Vec<NodeId>,
         about: AboutNode,
-        /// Whether the nodes, their ring or the statements differ from those of the last such report.
+        /// Whether the nodes, their ring or the statements differ from those of the last such
+        /// report.
         has_news: bool,
     },
     /// A vote was sent in reply to a report or request.

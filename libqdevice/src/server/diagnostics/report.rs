@@ -31,7 +31,8 @@ pub type Wall<'a> = &'a dyn Fn(Time) -> Moment;
 impl Server {
     /// Returns the reply to the IPC command `json status`.
     ///
-    /// The caller fills in the start time, the event loop lag, the certificates, the failures, and the lost and unstable clusters.
+    /// The caller fills in the start time, the event loop lag, the certificates, the failures, and
+    /// the lost and unstable clusters.
     pub fn server_report(&self, heading: Heading) -> ServerReport {
         let config = &self.config;
         let history = &self.history;

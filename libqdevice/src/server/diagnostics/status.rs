@@ -1,5 +1,5 @@
-//! Texts of `corosync-qnetd-tool`. pcs and crmsh parse them, so even white space must stay the same.
-//! [C: qnetd-ipc-cmd.c]
+//! Texts of `corosync-qnetd-tool`. pcs and crmsh parse them, so even white space must stay the
+//! same. [C: qnetd-ipc-cmd.c]
 //!
 //! Texts with cluster names are bytes, because a name need not be UTF-8.
 
@@ -39,7 +39,8 @@ pub fn list_text(clusters: &[ClusterReport], verbosity: Verbosity) -> Vec<u8> {
     text
 }
 
-/// Returns the text of `corosync-qnetd-tool --security`. It lists the clusters with unprotected clients.
+/// Returns the text of `corosync-qnetd-tool --security`. It lists the clusters with unprotected
+/// clients.
 pub(super) fn security_text<'a>(
     report: &ServerReport,
     clusters: impl Iterator<Item = (&'a ClusterName, Clients)>,

@@ -19,8 +19,8 @@ pub enum WhatIfFault {
 }
 
 impl Server {
-    /// Simulates a split into `parts` in which the `unreachable` nodes also lose the server. Returns
-    /// the decision.
+    /// Simulates a split into `parts` in which the `unreachable` nodes also lose the server.
+    /// Returns the decision.
     ///
     /// Heuristics results stay the same. Disconnected nodes are assumed to be configured like the
     /// connected ones.

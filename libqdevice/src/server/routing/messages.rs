@@ -58,7 +58,8 @@ impl Parts {
         }
     }
 
-    /// Notes that the process behind a connection has spoken. If it was silent, its ring may be about to merge.
+    /// Notes that the process behind a connection has spoken. If it was silent, its ring may be
+    /// about to merge.
     fn expect_merge_after_silence(&mut self, now: Time, id: PeerId) {
         let Some(connection) = self.connections.get(id) else {
             return;
@@ -154,7 +155,8 @@ impl Parts {
 
     /// Handles INIT: the client requests admission.
     ///
-    /// Always sends an INIT reply with the server's capabilities. A rejected client stays connected.
+    /// Always sends an INIT reply with the server's capabilities. A rejected client stays
+    /// connected.
     fn on_init(&mut self, id: PeerId, request: &Init, turn: &mut Turn<'_>) {
         let mut result = self.admit(id, request, turn);
         // This refusal comes last: the request is valid otherwise.
@@ -229,8 +231,8 @@ impl Parts {
 
     /// Writes to the connection of a silent node, once.
     ///
-    /// If the node has rebooted, its kernel answers with a reset. A running node ignores the message. The protocol has no such
-    /// message for a C node.
+    /// If the node has rebooted, its kernel answers with a reset. A running node ignores the
+    /// message. The protocol has no such message for a C node.
     fn probe(&mut self, id: PeerId, turn: &mut Turn<'_>) {
         if !self.supports_relay(id) {
             return;

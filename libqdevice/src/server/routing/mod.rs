@@ -91,7 +91,8 @@ impl Parts {
         }
     }
 
-    /// Checks the client's certificate again, because it may have been revoked during the handshake.
+    /// Checks the client's certificate again, because it may have been revoked during the
+    /// handshake.
     fn on_tls_up(
         &mut self,
         id: PeerId,
@@ -132,8 +133,8 @@ impl Parts {
 
     /// Handles an administrator's word that the earlier server of a cluster no longer runs.
     ///
-    /// If the nodes have agreed on other arbiters, they decide. Otherwise the server disconnects them, because they report
-    /// everything again when they reconnect.
+    /// If the nodes have agreed on other arbiters, they decide. Otherwise the server disconnects
+    /// them, because they report everything again when they reconnect.
     fn on_take_over(&mut self, name: ClusterName, turn: &mut Turn<'_>) {
         if let Some(cluster) = self.clusters.named(&name) {
             if cluster.relay().ask_for_take_over(turn) {
@@ -150,8 +151,8 @@ impl Parts {
         self.guards.on_take_over(turn.now, name);
     }
 
-    /// Marks a client for disconnection. [`close_disconnected`](Self::close_disconnected) closes the connection after
-    /// the current event.
+    /// Marks a client for disconnection. [`close_disconnected`](Self::close_disconnected) closes
+    /// the connection after the current event.
     fn disconnect(&mut self, id: PeerId, cause: Cause, turn: &mut Turn<'_>) {
         let Some(client) = self.client(id) else {
             return;

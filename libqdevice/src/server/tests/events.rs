@@ -198,7 +198,8 @@ fn silent_nodes_are_removed_before_judging() {
     for peer in [2, 4] {
         bench.send(peer, Message::EchoRequest(Echo::new(1)));
     }
-    // If node 1 were removed alone, the other half would have more nodes, and node 2 would lose the vote.
+    // If node 1 were removed alone, the other half would have more nodes, and node 2 would lose the
+    // vote.
     let actions = bench.advance(11_000);
     let close = |peer| Action::Close { peer: PeerId(peer) };
     assert_eq!(actions[..2], [1, 3].map(close));

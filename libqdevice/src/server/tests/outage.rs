@@ -14,7 +14,8 @@ fn ours(node: u32, run: u64) -> Init {
     }
 }
 
-/// Returns a server whose nodes have the vote in one ring. Node ids are also the numbers of the connections.
+/// Returns a server whose nodes have the vote in one ring. Node ids are also the numbers of the
+/// connections.
 fn one_ring(nodes: &[u32], init_of: impl Fn(u32) -> Init) -> Bench {
     let mut bench = Bench::new();
     for &node in nodes {
@@ -119,7 +120,8 @@ fn set_keep_active(bench: &mut Bench, peers: [u64; 2], keep: KeepActivePartition
     }
 }
 
-/// Node 1 wins a split and loses its connection. It returns while node 2 has been chosen, and waits for the old grant to expire.
+/// Node 1 wins a split and loses its connection. It returns while node 2 has been chosen, and waits
+/// for the old grant to expire.
 fn winner_returns(quorate: Quorate) -> Bench {
     let mut bench = two_nodes();
     bench.send(1, alone_with(1, Quorate::Yes, 6_600));
@@ -147,7 +149,8 @@ fn only_quorate_node_wins_its_vote_back() {
     }
 }
 
-/// Splits two nodes, of which node 1 has been silent for this many milliseconds. Returns the votes that the server pushes.
+/// Splits two nodes, of which node 1 has been silent for this many milliseconds. Returns the votes
+/// that the server pushes.
 fn split_after_silence(
     algorithm: Algorithm,
     keep: KeepActivePartition,
@@ -192,7 +195,8 @@ fn silence_moves_no_vote() {
     assert_eq!(bench.granted(), [1]);
 }
 
-/// Node 1 returns to the server before it has noticed the split, or with the news of a merge. Node 2 may wait for all nodes.
+/// Node 1 returns to the server before it has noticed the split, or with the news of a merge. Node
+/// 2 may wait for all nodes.
 #[test]
 fn lms_refuses_ring_that_the_winner_has_left() {
     let lms = |node| Init {
@@ -314,7 +318,8 @@ fn node_that_lost_vote_is_told_at_once() {
     assert_eq!(alone(&mut bench, 3, 2), [(3, Some(Vote::Nack))]);
 }
 
-/// Lets another process claim the id of node 1. Returns whether the server writes to the old connection.
+/// Lets another process claim the id of node 1. Returns whether the server writes to the old
+/// connection.
 fn claim_probes(bench: &mut Bench, peer: u64) -> bool {
     bench.connect_named(peer, "K");
     let actions = bench.send(peer, Message::Init(ours(1, 2)));

@@ -1,4 +1,5 @@
-//! Reports that arrive at a rare moment: during a change of the lists, a wait for nodes, or a wait for a merge.
+//! Reports that arrive at a rare moment: during a change of the lists, a wait for nodes, or a wait
+//! for a merge.
 
 use super::*;
 use crate::base::AboutNode;
@@ -81,7 +82,8 @@ fn vote_of_longer_heartbeat_delays_handover() {
     }
 }
 
-/// The daemons of nodes 1 to 3 are away while their ring loads a longer list. Only that of node 1 returns.
+/// The daemons of nodes 1 to 3 are away while their ring loads a longer list. Only that of node 1
+/// returns.
 #[test]
 fn list_of_returning_node_counts_for_its_ring() {
     let all = [1, 2, 3, 4, 5];

@@ -34,7 +34,8 @@ fn split(settings: &str, first: Init) -> Bench {
     bench
 }
 
-/// Advances the clock while only node 2 sends messages. Returns the votes that the server then sends.
+/// Advances the clock while only node 2 sends messages. Returns the votes that the server then
+/// sends.
 fn advance(bench: &mut Bench, millis: u64) -> Vec<(u64, Option<Vote>)> {
     let mut out = bench.advance(millis);
     bench.send(2, Message::EchoRequest(Echo::new(1)));

@@ -1,4 +1,5 @@
-//! How long the server waits for a ring that may have lost its token, and so stays quorate after its vote has ended.
+//! How long the server waits for a ring that may have lost its token, and so stays quorate after
+//! its vote has ended.
 
 use super::*;
 use crate::base::Quorate;
@@ -44,7 +45,8 @@ fn confirm(bench: &mut Bench, actions: &[Action]) -> Vec<(u64, Option<Vote>)> {
     }
 }
 
-/// Returns a cluster of four nodes that is split into halves. Nodes 1 and 2 have the vote, and report `quorate`.
+/// Returns a cluster of four nodes that is split into halves. Nodes 1 and 2 have the vote, and
+/// report `quorate`.
 fn halves(quorate: Quorate) -> Bench {
     let mut bench = Bench::new();
     for node in 1..=4 {
@@ -61,7 +63,8 @@ fn halves(quorate: Quorate) -> Bench {
     bench
 }
 
-/// Advances the clock while these nodes send their heartbeats. Returns the last votes that the server has pushed.
+/// Advances the clock while these nodes send their heartbeats. Returns the last votes that the
+/// server has pushed.
 fn advance(bench: &mut Bench, millis: u64, speaking: &[u64]) -> Vec<(u64, Option<Vote>)> {
     let end = bench.now + millis;
     let mut last = Vec::new();
@@ -152,7 +155,8 @@ fn quorum_report_brings_new_ring_time() {
     assert_eq!(advance(&mut bench, 1, &[3, 4]), OTHERS_WIN);
 }
 
-/// A firewall may have closed the connection, and the node then claims its quorum until its lease ends.
+/// A firewall may have closed the connection, and the node then claims its quorum until its lease
+/// ends.
 #[test]
 fn survivor_waits_unless_end_was_announced() {
     for is_announced in [true, false] {

@@ -6,7 +6,8 @@ use std::collections::BTreeSet;
 
 /// Rank of a partition; the highest gets the vote.
 ///
-/// A majority ranks higher than any half. [C: qnetd-algo-ffsplit.c, `qnetd_algo_ffsplit_partition_cmp`]
+/// A majority ranks higher than any half. [C: qnetd-algo-ffsplit.c,
+/// `qnetd_algo_ffsplit_partition_cmp`]
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Rank {
     /// Exactly half of the configured nodes.
@@ -21,7 +22,8 @@ enum Rank {
     },
 }
 
-/// Rank of a partition with exactly half of the configured nodes. Fields are compared from top to bottom.
+/// Rank of a partition with exactly half of the configured nodes. Fields are compared from top to
+/// bottom.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Half {
     /// Sum of the heuristics results: see [`Partition::score`].
@@ -31,10 +33,11 @@ struct Half {
     /// Whether a connected member was in the active partition. False if
     /// `keep_active_partition_tie_breaker` is off.
     active: bool,
-    /// Number of members that still answer. A silent one may be dead, although its connection has not timed out yet.
+    /// Number of members that still answer. A silent one may be dead, although its connection has
+    /// not timed out yet.
     ///
-    /// 0 if `keep_active_partition_tie_breaker` is off. The next decision would then move the vote back, and servers that
-    /// have decided at different times would never agree.
+    /// 0 if `keep_active_partition_tie_breaker` is off. The next decision would then move the vote
+    /// back, and servers that have decided at different times would never agree.
     answering: usize,
     /// Whether the partition has the node that the tie-breaker names.
     preferred: bool,
@@ -70,7 +73,8 @@ impl Rules<'_> {
 
 /// Chooses among the partitions with at least half of the nodes.
 ///
-/// A majority displaces a half that serves. The tie-breaker does so only if `keep_active_partition_tie_breaker` is off.
+/// A majority displaces a half that serves. The tie-breaker does so only if
+/// `keep_active_partition_tie_breaker` is off.
 ///
 /// The members of the view must agree on the membership.
 pub(super) fn choose<'a, 'v>(

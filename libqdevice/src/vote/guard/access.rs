@@ -5,7 +5,8 @@ use super::grant::Grant;
 use crate::base::{NodeId, RingId, Time, Vote};
 use crate::vote::View;
 
-/// Handle through which the policy requests votes during one event. No sequence of calls on it can break the guard's invariant.
+/// Handle through which the policy requests votes during one event. No sequence of calls on it can
+/// break the guard's invariant.
 #[derive(Debug)]
 pub struct Access<'a> {
     guard: &'a mut Guard,
@@ -15,7 +16,8 @@ pub struct Access<'a> {
 }
 
 impl<'a> Access<'a> {
-    /// Proposes the ring that should get the vote next, replacing any earlier proposal. Pass `None` if no ring should get the vote.
+    /// Proposes the ring that should get the vote next, replacing any earlier proposal. Pass `None`
+    /// if no ring should get the vote.
     ///
     /// Only nodes that have reported exactly this ring can get an ACK.
     pub fn propose(&mut self, winner: Option<Grant>) {
@@ -39,7 +41,8 @@ impl<'a> Access<'a> {
         self.guard.winner = Some(winner);
     }
 
-    /// Pushes an ACK to the nodes of the proposed ring. Does nothing if another ring might still have the vote.
+    /// Pushes an ACK to the nodes of the proposed ring. Does nothing if another ring might still
+    /// have the vote.
     pub fn ack(&mut self) {
         let Some(winner) = self.guard.winner.clone() else {
             return;
@@ -89,7 +92,8 @@ impl<'a> Access<'a> {
         self.guard.expire(self.now);
     }
 
-    /// Ends the [wait for all nodes](Guard::awaits_nodes) once every configured node has reported a ring to this server.
+    /// Ends the [wait for all nodes](Guard::awaits_nodes) once every configured node has reported a
+    /// ring to this server.
     pub fn note_arrivals(&mut self) {
         self.guard.note_arrivals(self.view);
     }
@@ -108,8 +112,8 @@ impl<'a> Access<'a> {
 }
 
 impl Guard {
-    /// Returns the handle through which the policy requests votes. `view` contains the nodes' reports, and votes to be sent are appended to
-    /// `ballots`.
+    /// Returns the handle through which the policy requests votes. `view` contains the nodes'
+    /// reports, and votes to be sent are appended to `ballots`.
     pub const fn access<'a>(
         &'a mut self,
         now: Time,
@@ -124,10 +128,11 @@ impl Guard {
         }
     }
 
-    /// Builds the reply to request `seq` from the node `to`. `wanted` is the vote that the policy would like to send.
+    /// Builds the reply to request `seq` from the node `to`. `wanted` is the vote that the policy
+    /// would like to send.
     ///
-    /// A reply must never create a grant. An ACK is therefore replaced with [`Vote::WaitForReply`] unless it repeats the node's existing grant
-    /// for `ring`.
+    /// A reply must never create a grant. An ACK is therefore replaced with [`Vote::WaitForReply`]
+    /// unless it repeats the node's existing grant for `ring`.
     pub fn reply(&self, to: NodeId, seq: u32, ring: RingId, wanted: Vote) -> Ballot {
         let may_ack = self.has_vote_in(to, ring) && !self.awaits_confirmation_of(to);
         let vote = if wanted != Vote::Ack || may_ack || self.mode == Mode::TestAlgorithm {

@@ -8,18 +8,20 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// The grants of one cluster.
 ///
-/// The mutating methods record events from the nodes. Only the server may call them, because the policy must not be able to invent such events.
+/// The mutating methods record events from the nodes. Only the server may call them, because the
+/// policy must not be able to invent such events.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Guard {
     pub(super) mode: Mode,
-    /// Nodes that may cast the vote, whether or not they are connected. The values are boxed to save memory, because a `BTreeMap` allocates
-    /// space for eleven values at a time.
+    /// Nodes that may cast the vote, whether or not they are connected. The values are boxed to
+    /// save memory, because a `BTreeMap` allocates space for eleven values at a time.
     holders: BTreeMap<NodeId, Box<Holder>>,
     /// Connected nodes.
     pub(super) links: BTreeMap<NodeId, Box<Link>>,
     /// The ring that the policy proposed most recently.
     pub(super) winner: Option<Grant>,
-    /// State of the recovery after a restart. This is `Some` as long as `holders` may be missing grants from an earlier server process.
+    /// State of the recovery after a restart. This is `Some` as long as `holders` may be missing
+    /// grants from an earlier server process.
     recovery: Option<Box<Recovery>>,
     last_server: LastServer,
 }
@@ -28,9 +30,11 @@ pub struct Guard {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Mode {
     Safe,
-    /// Behaviour of the C server (`vote_handover=c`). A grant ends as soon as the node disconnects, although the node may still be casting the vote.
+    /// Behaviour of the C server (`vote_handover=c`). A grant ends as soon as the node disconnects,
+    /// although the node may still be casting the vote.
     CHandover,
-    /// The cluster uses the `test` algorithm. Any node may get an ACK in a reply, and no grants are stored.
+    /// The cluster uses the `test` algorithm. Any node may get an ACK in a reply, and no grants are
+    /// stored.
     TestAlgorithm,
 }
 
@@ -47,18 +51,21 @@ pub(super) enum Awaits {
     Nothing,
     /// The node has reported the [proposed ring](Guard::winner), and has not been sent its ACK yet.
     Ack,
-    /// The last vote sent to the node was a NACK. The node's grant ends when the node confirms that NACK.
+    /// The last vote sent to the node was a NACK. The node's grant ends when the node confirms that
+    /// NACK.
     Confirmation,
 }
 
-/// State of the recovery period, during which nodes may still hold grants from an earlier server process.
+/// State of the recovery period, during which nodes may still hold grants from an earlier server
+/// process.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
 struct Recovery {
     until: Time,
-    /// Nodes that cannot hold a grant from the earlier server process any more. Each has received an ACK, confirmed a NACK or said goodbye
-    /// since the restart.
+    /// Nodes that cannot hold a grant from the earlier server process any more. Each has received
+    /// an ACK, confirmed a NACK or said goodbye since the restart.
     known: BTreeSet<NodeId>,
-    /// The ring that still has the vote from the earlier server process, according to a report from one of its nodes.
+    /// The ring that still has the vote from the earlier server process, according to a report from
+    /// one of its nodes.
     kept: Option<Grant>,
 }
 
@@ -80,7 +87,8 @@ pub struct BlockingGrant {
 
 /// Events on the nodes' connections.
 impl Guard {
-    /// Creates a guard without any grants. The server obtains its guards from a [`GuardStore`](super::GuardStore) instead.
+    /// Creates a guard without any grants. The server obtains its guards from a
+    /// [`GuardStore`](super::GuardStore) instead.
     pub(in crate::vote) const fn new(mode: Mode) -> Self {
         Self {
             mode,
@@ -92,7 +100,8 @@ impl Guard {
         }
     }
 
-    /// Records a new connection. If the node holds a grant from an earlier connection or server process, the grant's expiry does not change.
+    /// Records a new connection. If the node holds a grant from an earlier connection or server
+    /// process, the grant's expiry does not change.
     pub fn on_connect(&mut self, node: NodeId, kind: ClientKind, heartbeat: Millis) {
         let mut expiry = VoteExpiry::new(kind, heartbeat);
         let known = self
@@ -112,12 +121,14 @@ impl Guard {
         self.links.insert(node, Box::new(link));
     }
 
-    /// Returns a mutable reference to the [`VoteExpiry`] of a node, or `None` if the node is not connected.
+    /// Returns a mutable reference to the [`VoteExpiry`] of a node, or `None` if the node is not
+    /// connected.
     pub fn expiry_mut(&mut self, node: NodeId) -> Option<&mut VoteExpiry> {
         Some(&mut self.links.get_mut(&node)?.expiry)
     }
 
-    /// Records that a node has confirmed the vote numbered `seq`. If that vote is the node's latest NACK, ends the node's grant and returns `true`.
+    /// Records that a node has confirmed the vote numbered `seq`. If that vote is the node's latest
+    /// NACK, ends the node's grant and returns `true`.
     pub fn on_confirmation(&mut self, node: NodeId, seq: u32) -> bool {
         match self.links.get_mut(&node) {
             Some(link) if link.awaits == Awaits::Confirmation && link.seq == seq => {
@@ -129,9 +140,11 @@ impl Guard {
         }
     }
 
-    /// Records that a node has disconnected. If the node was renewing a grant over the connection, the grant now gets an expiry time.
+    /// Records that a node has disconnected. If the node was renewing a grant over the connection,
+    /// the grant now gets an expiry time.
     ///
-    /// `quorate` is the quorum state that the node last reported. Returns `true` if the node was renewing a grant and may still be casting the vote.
+    /// `quorate` is the quorum state that the node last reported. Returns `true` if the node was
+    /// renewing a grant and may still be casting the vote.
     pub fn on_disconnect(
         &mut self,
         now: Time,
@@ -156,10 +169,12 @@ impl Guard {
         }
     }
 
-    /// Handles a report that a node has kept its vote while it was disconnected. Returns whether the kept vote is accepted.
+    /// Handles a report that a node has kept its vote while it was disconnected. Returns whether
+    /// the kept vote is accepted.
     ///
-    /// The vote is only accepted if the node holds an unexpired grant for `member.ring`, and no other ring can have the vote. The grant is then
-    /// renewed over the new connection, and any pending proposal is cancelled.
+    /// The vote is only accepted if the node holds an unexpired grant for `member.ring`, and no
+    /// other ring can have the vote. The grant is then renewed over the new connection, and any
+    /// pending proposal is cancelled.
     pub fn on_kept_vote(&mut self, now: Time, node: NodeId, member: &Member) -> bool {
         if !member.membership.contains(node) {
             return false;
@@ -194,8 +209,8 @@ impl Guard {
 
     /// Records that a node received its last vote from another server.
     ///
-    /// If no node has reported the source of its last vote before, the guard starts to [wait for all nodes](Self::awaits_nodes). Returns
-    /// whether that wait was started.
+    /// If no node has reported the source of its last vote before, the guard starts to
+    /// [wait for all nodes](Self::awaits_nodes). Returns whether that wait was started.
     pub(super) fn on_other_server(&mut self) -> bool {
         let begins = self.last_server == LastServer::Unknown && self.mode != Mode::TestAlgorithm;
         if begins {
@@ -204,7 +219,8 @@ impl Guard {
         begins
     }
 
-    /// Ends the [wait for all nodes](Self::awaits_nodes) once every configured node has reported a ring to this server.
+    /// Ends the [wait for all nodes](Self::awaits_nodes) once every configured node has reported a
+    /// ring to this server.
     pub(super) fn note_arrivals(&mut self, view: View<'_>) {
         let mut configured = view.members().flat_map(|(_, member)| member.config.ids());
         if self.awaits_nodes() && configured.all(|&node| view.has_membership(node)) {
@@ -219,7 +235,8 @@ impl Guard {
         self.winner = None;
     }
 
-    /// Stores a grant for a connected node, replacing its previous one. The grant has no expiry time until the node disconnects.
+    /// Stores a grant for a connected node, replacing its previous one. The grant has no expiry
+    /// time until the node disconnects.
     pub(super) fn begin_grant(&mut self, node: NodeId, grant: Grant) {
         self.end_grant(node);
         let holder = Holder { grant, until: None };
@@ -238,10 +255,12 @@ impl Guard {
         self.holders.retain(|_, holder| !holder.has_expired(now));
     }
 
-    /// Shortens the grants of disconnected nodes whose ring is known to have ended. These grants then expire at [`moved`](super::Until::moved).
+    /// Shortens the grants of disconnected nodes whose ring is known to have ended. These grants
+    /// then expire at [`moved`](super::Until::moved).
     ///
-    /// A ring has ended for all its members if a connected node holds a grant for that ring, but has since reported a newer ring. The report is
-    /// reliable because the node has stayed connected, and so cannot have rebooted.
+    /// A ring has ended for all its members if a connected node holds a grant for that ring, but
+    /// has since reported a newer ring. The report is reliable because the node has stayed
+    /// connected, and so cannot have rebooted.
     pub(super) fn note_ended_rings(&mut self, view: View<'_>) {
         for (node, member) in view.members() {
             let ended = match self.renewed_grant(node) {
@@ -260,8 +279,9 @@ impl Guard {
 
 /// Recovery after a restart, when nodes may hold grants from an earlier server process.
 impl Guard {
-    /// Creates the guard for a cluster that has no connections. `holders` lists the known grants. The guard assumes that any node may also hold
-    /// an unknown grant from an earlier server process.
+    /// Creates the guard for a cluster that has no connections. `holders` lists the known grants.
+    /// The guard assumes that any node may also hold an unknown grant from an earlier server
+    /// process.
     pub(super) fn recovering(holders: impl Iterator<Item = (NodeId, Holder)>) -> Self {
         Self {
             holders: holders.map(|(id, holder)| (id, holder.into())).collect(),
@@ -270,14 +290,16 @@ impl Guard {
         }
     }
 
-    /// Restarts the recovery, so that every node is again assumed to hold a grant from another server process.
+    /// Restarts the recovery, so that every node is again assumed to hold a grant from another
+    /// server process.
     pub(super) fn restart_recovery(&mut self) {
         self.recovery = Some(Box::default());
     }
 
     /// Prepares the guard for its cluster's first connection.
     ///
-    /// The expiry of known grants is capped at `limit`. Unknown grants from an earlier server process may last until `unknown_until`.
+    /// The expiry of known grants is capped at `limit`. Unknown grants from an earlier server
+    /// process may last until `unknown_until`.
     pub(super) fn reopen(self, mode: Mode, limit: Time, unknown_until: Option<Time>) -> Self {
         let mut guard = Self::new(mode);
         if mode == Mode::TestAlgorithm {
@@ -299,7 +321,8 @@ impl Guard {
 
     /// Extends the recovery period to `end`.
     ///
-    /// Does nothing if a connected node already holds a grant, because it is then too late to withhold the vote.
+    /// Does nothing if a connected node already holds a grant, because it is then too late to
+    /// withhold the vote.
     pub(super) fn prolong_recovery(&mut self, end: Time) {
         let is_renewed = self.holders().any(|(_, holder)| holder.until.is_none());
         if is_renewed || self.mode == Mode::TestAlgorithm {
@@ -314,15 +337,17 @@ impl Guard {
         }
     }
 
-    /// Updates the placeholders that represent unknown grants from the earlier server process. A configured node has a placeholder only if it
-    /// may hold a grant that conflicts with `winner`.
+    /// Updates the placeholders that represent unknown grants from the earlier server process. A
+    /// configured node has a placeholder only if it may hold a grant that conflicts with `winner`.
     ///
-    /// No placeholders are needed if `winner` has kept its vote across the restart. The earlier process obeyed the same invariant, so it can
-    /// only have moved the vote if a member left `winner` to form a newer ring. In that case `winner` has lost its token, and renewing its
+    /// No placeholders are needed if `winner` has kept its vote across the restart. The earlier
+    /// process obeyed the same invariant, so it can only have moved the vote if a member left
+    /// `winner` to form a newer ring. In that case `winner` has lost its token, and renewing its
     /// grants is harmless.
     ///
-    /// Any other ring must wait, because such a newer ring may exist and have the vote. The nodes' reports cannot rule this out, since corosync
-    /// may not have notified the member's daemon of the newer ring yet.
+    /// Any other ring must wait, because such a newer ring may exist and have the vote. The nodes'
+    /// reports cannot rule this out, since corosync may not have notified the member's daemon of
+    /// the newer ring yet.
     pub(super) fn assume_unknown_grants(&mut self, view: View<'_>, winner: Option<&Grant>) {
         let Some(recovery) = &self.recovery else {
             return;
@@ -337,7 +362,8 @@ impl Guard {
         recovery.assume(&possible_holders, &Grant::default(), &mut self.holders);
     }
 
-    /// Records that the earlier server process had granted the vote to the ring `kept`, as reported by `node`. Only the first such report is used.
+    /// Records that the earlier server process had granted the vote to the ring `kept`, as reported
+    /// by `node`. Only the first such report is used.
     fn learn_kept_ring(&mut self, node: NodeId, kept: &Grant) {
         match &mut self.recovery {
             Some(recovery) if recovery.kept.is_none() && !recovery.known.contains(&node) => {
@@ -351,9 +377,11 @@ impl Guard {
 }
 
 impl Recovery {
-    /// Adds `grant` to `holders` for each of `nodes` that may still hold a grant from the earlier server process.
+    /// Adds `grant` to `holders` for each of `nodes` that may still hold a grant from the earlier
+    /// server process.
     ///
-    /// Existing entries in `holders` are not replaced, because they may expire later than the new entry would.
+    /// Existing entries in `holders` are not replaced, because they may expire later than the new
+    /// entry would.
     fn assume(
         &self,
         nodes: &BTreeSet<NodeId>,
@@ -373,7 +401,8 @@ impl Recovery {
 
 /// Queries.
 impl Guard {
-    /// Returns the nodes that may cast the vote, ordered by id. The result may include expired grants, which are removed at the next proposal.
+    /// Returns the nodes that may cast the vote, ordered by id. The result may include expired
+    /// grants, which are removed at the next proposal.
     pub fn holders(&self) -> impl Iterator<Item = (NodeId, &Holder)> {
         self.holders.iter().map(|(&id, holder)| (id, &**holder))
     }
@@ -399,13 +428,14 @@ impl Guard {
         self.winner.as_ref()
     }
 
-    /// Returns all grant holders except those that are waiting for an ACK in the proposed ring. That ACK will replace their old grants.
+    /// Returns all grant holders except those that are waiting for an ACK in the proposed ring.
+    /// That ACK will replace their old grants.
     pub(super) fn rivals(&self) -> impl Iterator<Item = (NodeId, &Holder)> {
         self.holders().filter(|(node, _)| !self.awaits_ack(*node))
     }
 
-    /// Returns the grant that keeps the proposed ring from getting the vote. Only disconnected nodes are considered. If several grants are
-    /// blocking, returns the last to expire.
+    /// Returns the grant that keeps the proposed ring from getting the vote. Only disconnected
+    /// nodes are considered. If several grants are blocking, returns the last to expire.
     pub fn blocking_grant(&self, now: Time) -> Option<BlockingGrant> {
         let winner = self.winner.as_ref()?;
         self.rivals()
@@ -436,9 +466,11 @@ impl Guard {
         self.links.get(&node).is_some_and(|link| link.seq != 0)
     }
 
-    /// Whether the guard is withholding the vote until all configured nodes have reported to this server.
+    /// Whether the guard is withholding the vote until all configured nodes have reported to this
+    /// server.
     ///
-    /// The guard does so when a cluster switches servers, because an absent node may still get the vote from the previous server.
+    /// The guard does so when a cluster switches servers, because an absent node may still get the
+    /// vote from the previous server.
     pub fn awaits_nodes(&self) -> bool {
         self.last_server == LastServer::Other
     }

@@ -21,18 +21,22 @@ impl Grant {
         }
     }
 
-    /// Whether this grant is a placeholder with an unknown ring. Placeholders represent grants that an earlier server process may have given.
+    /// Whether this grant is a placeholder with an unknown ring. Placeholders represent grants that
+    /// an earlier server process may have given.
     pub fn is_unknown(&self) -> bool {
         self.nodes.is_empty()
     }
 }
 
-/// The two expiry times of a disconnected node's grant. The guard chooses between them based on which ring is to get the vote next.
+/// The two expiry times of a disconnected node's grant. The guard chooses between them based on
+/// which ring is to get the vote next.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Until {
-    /// Expiry that applies if a member of the grant's ring has moved to the ring that is waiting for the vote.
+    /// Expiry that applies if a member of the grant's ring has moved to the ring that is waiting
+    /// for the vote.
     ///
-    /// A ring ends when any member leaves. The disconnected node must therefore form a new ring too, and its grant is not valid there.
+    /// A ring ends when any member leaves. The disconnected node must therefore form a new ring
+    /// too, and its grant is not valid there.
     pub moved: Time,
     /// Expiry if the grant's ring may still be intact. It is never earlier than `moved`.
     pub apart: Time,
@@ -57,10 +61,11 @@ pub struct Holder {
 }
 
 impl Holder {
-    /// Returns the time until which this grant keeps the ring `winner` from getting the vote. `node` is the disconnected holder of the grant.
+    /// Returns the time until which this grant keeps the ring `winner` from getting the vote.
+    /// `node` is the disconnected holder of the grant.
     ///
-    /// Returns `None` if the grant has no expiry time. It also does so if `node` is a member of `winner`, provided that `winner` is the
-    /// grant's own ring or a newer one.
+    /// Returns `None` if the grant has no expiry time. It also does so if `node` is a member of
+    /// `winner`, provided that `winner` is the grant's own ring or a newer one.
     pub(super) fn blocks_until(&self, node: NodeId, winner: &Grant) -> Option<Time> {
         let until = self.until?;
         // Ring numbers only grow: a node in a newer ring has left all older ones for good.

@@ -1,4 +1,5 @@
-//! Keeps a cluster's grants while none of its nodes is connected, and across a restart of the server.
+//! Keeps a cluster's grants while none of its nodes is connected, and across a restart of the
+//! server.
 
 use super::cluster::{Guard, Mode};
 use super::expiry::Contact;
@@ -6,8 +7,8 @@ use super::grant::{Grant, Holder, Until};
 use crate::base::{Algorithm, ClusterName, Handover, Millis, NodeId, Time, vote_times};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Storage for the [`Guard`]s of clusters that have no connected nodes. The server takes a guard out when the cluster's first node connects,
-/// and puts it back when the last node disconnects.
+/// Storage for the [`Guard`]s of clusters that have no connected nodes. The server takes a guard
+/// out when the cluster's first node connects, and puts it back when the last node disconnects.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct GuardStore {
     handover: Handover,
@@ -16,9 +17,11 @@ pub struct GuardStore {
     closed: BTreeMap<ClusterName, Closed>,
     /// Index of `closed`, ordered by [`Closed::end`].
     by_end: BTreeSet<(Time, ClusterName)>,
-    /// Latest time at which a node may have received an ACK that is missing from this server's records. `None` if the records are complete.
+    /// Latest time at which a node may have received an ACK that is missing from this server's
+    /// records. `None` if the records are complete.
     unknown_votes: Option<Time>,
-    /// Time of the takeover command for each cluster. With this command, an administrator confirms that the cluster's previous server is off.
+    /// Time of the takeover command for each cluster. With this command, an administrator confirms
+    /// that the cluster's previous server is off.
     taken_over: BTreeMap<ClusterName, Time>,
 }
 
@@ -26,16 +29,19 @@ pub struct GuardStore {
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 struct Closed {
     guard: Guard,
-    /// The partition that the policy chose last. This is only stored on behalf of the policy, and does not affect the guard.
+    /// The partition that the policy chose last. This is only stored on behalf of the policy, and
+    /// does not affect the guard.
     active: BTreeSet<NodeId>,
     /// Expiry of the last grant.
     end: Time,
 }
 
-/// Maximum number of disconnected clusters to remember. A limit is needed because any client can make up cluster names.
+/// Maximum number of disconnected clusters to remember. A limit is needed because any client can
+/// make up cluster names.
 pub(super) const MAX_CLOSED: usize = 10_000;
 
-/// Maximum age of saved state, in milliseconds. Older state is ignored, because another server may have granted votes while this server was stopped.
+/// Maximum age of saved state, in milliseconds. Older state is ignored, because another server may
+/// have granted votes while this server was stopped.
 const MAX_AGE: u64 = 60_000;
 
 /// Cluster settings, as reported by the first node that connects.
@@ -54,8 +60,8 @@ pub struct Saved {
     pub at: Time,
     /// Identity of the server. `None` in files from older releases, which did not record it.
     pub identity: Option<u64>,
-    /// Set if nodes may have received ACKs that are missing from this state. The value is the time from the last such ACK to the server's stop,
-    /// in milliseconds.
+    /// Set if nodes may have received ACKs that are missing from this state. The value is the time
+    /// from the last such ACK to the server's stop, in milliseconds.
     pub unknown_votes_age: Option<u64>,
     pub clusters: Vec<SavedCluster>,
 }
@@ -68,8 +74,8 @@ pub struct SavedCluster {
     pub grants: Vec<SavedGrant>,
 }
 
-/// A saved grant, with the time remaining until each of its two [expiry times](Until). The remaining time does not decrease while the server is
-/// stopped.
+/// A saved grant, with the time remaining until each of its two [expiry times](Until). The
+/// remaining time does not decrease while the server is stopped.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct SavedGrant {
     pub node: NodeId,
@@ -79,7 +85,8 @@ pub struct SavedGrant {
 }
 
 impl GuardStore {
-    /// Creates an empty store. If another server process may have run before, the caller must call [`restore`](Self::restore) next.
+    /// Creates an empty store. If another server process may have run before, the caller must call
+    /// [`restore`](Self::restore) next.
     pub const fn new(handover: Handover, longest_heartbeat: Millis) -> Self {
         Self {
             handover,
@@ -91,7 +98,8 @@ impl GuardStore {
         }
     }
 
-    /// Takes a cluster's guard out of the store when the first node connects. Also returns the partition that the policy chose last.
+    /// Takes a cluster's guard out of the store when the first node connects. Also returns the
+    /// partition that the policy chose last.
     pub fn open(
         &mut self,
         now: Time,
@@ -123,10 +131,12 @@ impl GuardStore {
         (guard, active)
     }
 
-    /// Returns an upper bound for the expiry of any current grant in a cluster that uses `algorithm`.
+    /// Returns an upper bound for the expiry of any current grant in a cluster that uses
+    /// `algorithm`.
     ///
-    /// Only the grant of a C client that uses 2nodelms never expires. An attacker could pose as such a client under a real cluster's name, and leave
-    /// behind a grant that blocks the cluster forever. The bound prevents this, unless the real cluster uses 2nodelms too.
+    /// Only the grant of a C client that uses 2nodelms never expires. An attacker could pose as
+    /// such a client under a real cluster's name, and leave behind a grant that blocks the cluster
+    /// forever. The bound prevents this, unless the real cluster uses 2nodelms too.
     fn latest_expiry(&self, now: Time, algorithm: Algorithm) -> Time {
         if algorithm == Algorithm::TwoNodeLms {
             return Time::from_millis(u64::MAX);
@@ -137,7 +147,8 @@ impl GuardStore {
         with_lease.max(now.after(vote_times::silent_c(self.longest_heartbeat)))
     }
 
-    /// Stores a cluster's guard after the last node has disconnected. The guard is kept until all its grants have expired.
+    /// Stores a cluster's guard after the last node has disconnected. The guard is kept until all
+    /// its grants have expired.
     ///
     /// The caller must not close a guard while its cluster has a connection.
     pub fn close(&mut self, now: Time, name: ClusterName, guard: Guard, active: BTreeSet<NodeId>) {
@@ -166,7 +177,8 @@ impl GuardStore {
 
     /// Returns the state to save at a clean stop.
     ///
-    /// The store only contains disconnected clusters, so the caller must pass the connected clusters in `open`. See [`SavedCluster::of`].
+    /// The store only contains disconnected clusters, so the caller must pass the connected
+    /// clusters in `open`. See [`SavedCluster::of`].
     pub fn save(
         &self,
         now: Time,
@@ -184,7 +196,8 @@ impl GuardStore {
         }
     }
 
-    /// Loads the state that was saved at the last stop, provided that it is recent and matches this server's `identity`.
+    /// Loads the state that was saved at the last stop, provided that it is recent and matches this
+    /// server's `identity`.
     ///
     /// Otherwise the store assumes that any node may have received an ACK just before `now`.
     pub fn restore(&mut self, now: Time, identity: u64, saved: Option<Saved>) {
@@ -214,16 +227,19 @@ impl GuardStore {
         }
     }
 
-    /// Records that another process may have sent ACKs on behalf of this server up to the time `at`.
+    /// Records that another process may have sent ACKs on behalf of this server up to the time
+    /// `at`.
     pub fn expect_unknown_votes(&mut self, at: Time) {
         if self.handover == Handover::Safe {
             self.unknown_votes = Some(at);
         }
     }
 
-    /// Extends a cluster's recovery period to allow for `heartbeat`, the longest heartbeat of any of its nodes.
+    /// Extends a cluster's recovery period to allow for `heartbeat`, the longest heartbeat of any
+    /// of its nodes.
     ///
-    /// The period was initially calculated from the first node that connected, which may have a shorter heartbeat.
+    /// The period was initially calculated from the first node that connected, which may have a
+    /// shorter heartbeat.
     pub fn on_longest_heartbeat(&self, now: Time, guard: &mut Guard, heartbeat: Millis) {
         let longest_vote = vote_times::running_c(heartbeat.min(self.longest_heartbeat));
         match self.unknown_votes.map(|at| at.after(longest_vote)) {
@@ -232,19 +248,21 @@ impl GuardStore {
         }
     }
 
-    /// Records that an administrator has confirmed that a cluster's previous server is no longer running.
+    /// Records that an administrator has confirmed that a cluster's previous server is no longer
+    /// running.
     pub fn on_take_over(&mut self, now: Time, name: ClusterName) {
         self.taken_over.insert(name, now);
     }
 
-    /// Records that a node received its last vote from this server. Any pending takeover of the cluster from another server is then complete.
+    /// Records that a node received its last vote from this server. Any pending takeover of the
+    /// cluster from another server is then complete.
     pub fn on_same_server(&mut self, name: &ClusterName, guard: &mut Guard) {
         self.taken_over.remove(name);
         guard.on_same_server();
     }
 
-    /// Records that a node received its last vote from another server. Returns whether this starts the
-    /// [wait for all nodes](Guard::awaits_nodes).
+    /// Records that a node received its last vote from another server. Returns whether this starts
+    /// the [wait for all nodes](Guard::awaits_nodes).
     pub fn on_other_server(&self, name: &ClusterName, guard: &mut Guard) -> bool {
         if self.taken_over.contains_key(name) {
             guard.on_same_server();
@@ -254,7 +272,8 @@ impl GuardStore {
 }
 
 impl SavedCluster {
-    /// Returns a cluster's grants as they would be if all its nodes disconnected at `now`. Returns `None` if all grants have expired.
+    /// Returns a cluster's grants as they would be if all its nodes disconnected at `now`. Returns
+    /// `None` if all grants have expired.
     pub fn of(
         now: Time,
         name: &ClusterName,

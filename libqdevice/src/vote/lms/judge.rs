@@ -94,7 +94,8 @@ impl LastMan {
         self.established.insert(node);
     }
 
-    /// Removes disconnected nodes that can no longer cast the vote. They are newcomers when they return.
+    /// Removes disconnected nodes that can no longer cast the vote. They are newcomers when they
+    /// return.
     pub(in crate::vote) fn forget_absent(&mut self, votes: &mut Votes, access: &Access<'_>) {
         for nodes in [&mut votes.active, &mut self.established] {
             nodes.retain(|&node| {
@@ -161,7 +162,8 @@ impl LastMan {
         let Some(mut partitions) = votes.settled_partitions(access) else {
             return Vec::new();
         };
-        // A C node may have kept its vote while the server restarted. Only its next report says whether it serves.
+        // A C node may have kept its vote while the server restarted. Only its next report says
+        // whether it serves.
         let mut connected = partitions.iter().flat_map(|partition| &partition.connected);
         self.awaits_quorum = connected.any(|&node| {
             let holder = access.guard().holder(node);
@@ -173,7 +175,8 @@ impl LastMan {
             return Vec::new();
         }
         if self.scope == Scope::AnySize {
-            // corosync has not formed a ring with the sequence number 0 yet. [C: qnetd-algo-utils.c]
+            // corosync has not formed a ring with the sequence number 0 yet. [C:
+            // qnetd-algo-utils.c]
             partitions.retain(|partition| partition.ring.seq != 0);
         }
         partitions
@@ -204,7 +207,8 @@ impl LastMan {
         })
     }
 
-    /// Makes the winner the active partition. Its nodes, and all others that could have won, are no longer newcomers.
+    /// Makes the winner the active partition. Its nodes, and all others that could have won, are no
+    /// longer newcomers.
     fn record_decision(
         &mut self,
         votes: &mut Votes,
@@ -233,9 +237,11 @@ impl LastMan {
 
 /// Whether our node reports a ring of which another member has already got the vote without it.
 ///
-/// That node must not wait for the vote in its next ring. It could later keep that vote without a lease, while the other member
-/// ends its wait for all nodes. [`Proof`](crate::client::guard::Proof) rules that out by itself, except on a node of 4.0.0-rc.5 or
-/// older, and on one whose clock has stood still. A member that has no use for the vote has not served, and keeps waiting.
+/// That node must not wait for the vote in its next ring. It could later keep that vote without a
+/// lease, while the other member ends its wait for all nodes.
+/// [`Proof`](crate::client::guard::Proof) rules that out by itself, except on a node of 4.0.0-rc.5
+/// or older, and on one whose clock has stood still. A member that has no use for the vote has not
+/// served, and keeps waiting.
 fn is_left_behind(access: &Access<'_>) -> bool {
     let guard = access.guard();
     let node = access.view().subject();

@@ -104,8 +104,8 @@ fn highest_ranked<'a, 'v>(
     break_tie(&tied, tie_breaker)
 }
 
-/// Chooses the partition with the node that the tie-breaker names. If no partition has that node, chooses the one
-/// with the lowest connected node.
+/// Chooses the partition with the node that the tie-breaker names. If no partition has that node,
+/// chooses the one with the lowest connected node.
 fn break_tie<'a, 'v>(tied: &[&'a Partition<'v>], tie_breaker: TieBreaker) -> Choice<'a, 'v> {
     let lowest = tied
         .iter()

@@ -23,7 +23,8 @@ struct Address {
     deprecated: bool,
 }
 
-/// Returns the most lasting address in the same IPv6 network. The kernel prefers a temporary one for its own connections.
+/// Returns the most lasting address in the same IPv6 network. The kernel prefers a temporary one
+/// for its own connections.
 pub(super) fn most_lasting(address: IpAddr) -> IpAddr {
     let is_beside = |other: IpAddr| match (address, other) {
         (IpAddr::V6(one), IpAddr::V6(other)) => one.segments()[..4] == other.segments()[..4],

@@ -44,7 +44,8 @@ impl Listener {
         self.port
     }
 
-    /// Returns the value of `-l`, unless it stands for all addresses, or for the end of a tunnel on this machine.
+    /// Returns the value of `-l`, unless it stands for all addresses, or for the end of a tunnel on
+    /// this machine.
     pub(super) fn remote_host(&self) -> Option<&str> {
         if self.is_loopback() || self.address().is_some_and(|it| it.is_unspecified()) {
             return None;

@@ -23,7 +23,8 @@ pub(super) struct TokenAddress {
     host: String,
     port: u16,
     origin: Origin,
-    /// A damaged file of earlier addresses must not keep nodes from joining, so its error becomes a warning.
+    /// A damaged file of earlier addresses must not keep nodes from joining, so its error becomes a
+    /// warning.
     fault_of_file: Option<CertError>,
 }
 
@@ -140,7 +141,8 @@ impl TokenAddress {
         ))
     }
 
-    /// Returns no problem if the nodes can connect to one of the host's addresses, because they try all of them.
+    /// Returns no problem if the nodes can connect to one of the host's addresses, because they try
+    /// all of them.
     fn closed_port(&self, listener: &Listener) -> Vec<Problem> {
         if listener::is_loopback(&self.host) {
             return Vec::new();

@@ -24,7 +24,8 @@ pub(super) fn own_host() -> Result<String, Failure> {
     Ok(most_lasting(address).to_string())
 }
 
-/// Returns the addresses of a name that other hosts can reach, or none if the name servers do not reply soon.
+/// Returns the addresses of a name that other hosts can reach, or none if the name servers do not
+/// reply soon.
 pub(super) fn remote_addresses(name: &str) -> Vec<IpAddr> {
     let (sender, reply) = mpsc::channel();
     let name = name.to_owned();
@@ -44,7 +45,8 @@ pub(super) fn has_ipv6() -> bool {
     !Family::V6.own_addresses().is_empty()
 }
 
-/// Returns the only IPv4 address that other hosts can reach, or without any, the only such IPv6 address.
+/// Returns the only IPv4 address that other hosts can reach, or without any, the only such IPv6
+/// address.
 fn only_address() -> Option<IpAddr> {
     let mut addresses = Family::V4.own_addresses();
     if addresses.is_empty() {

@@ -46,7 +46,8 @@ impl Remembered {
         self.find(|entry| entry.cluster == cluster)
     }
 
-    /// Returns the newest address of any cluster. A loopback address is a tunnel that only the nodes of that cluster have.
+    /// Returns the newest address of any cluster. A loopback address is a tunnel that only the
+    /// nodes of that cluster have.
     pub(super) fn newest(&self) -> Option<(String, u16)> {
         self.find(|entry| !is_loopback(&entry.host))
     }

@@ -21,7 +21,8 @@ use test_support::refusing::RefusingPort;
 use tool_common::answer::Failed;
 use tool_common::service::Start;
 
-/// Returns the situation of a site on a machine that starts corosync at boot, before any test connection.
+/// Returns the situation of a site on a machine that starts corosync at boot, before any test
+/// connection.
 pub(crate) fn situation_of(site: Site, file: CorosyncConf) -> Situation {
     let stopped = Failed::Connect(ErrorKind::NotFound.into());
     let is_silent = site.daemon.report().is_none();
@@ -133,7 +134,8 @@ impl Node {
         situation
     }
 
-    /// Returns the situation of node 1 while both nodes have the vote, after a change of what votequorum and the daemon say.
+    /// Returns the situation of node 1 while both nodes have the vote, after a change of what
+    /// votequorum and the daemon say.
     fn running(&self, change: impl FnOnce(&mut QuorumView, &mut DeviceReport)) -> Situation {
         let mut situation = self.stopped();
         let flags: &[&str] = &["registered", "alive", "cast-vote"];

@@ -1,4 +1,5 @@
-//! Dangers of a command on a node that cannot see the other nodes, because it is stopped or cut off.
+//! Dangers of a command on a node that cannot see the other nodes, because it is stopped or cut
+//! off.
 
 use crate::setup::wish::Join;
 use crate::site::Node;
@@ -9,10 +10,12 @@ fn is_outside_cluster(node: Node<'_>) -> bool {
     node.corosync.is_none() || node.is_new_machine()
 }
 
-/// Warns that a corosync which starts with a new device of several votes may not fit the nodes that it cannot see.
+/// Warns that a corosync which starts with a new device of several votes may not fit the nodes that
+/// it cannot see.
 ///
-/// It raises their expected votes. The vote of this node makes up for a device with a single vote. Nodes that are connected to the
-/// arbiter expect its votes already, but the arbiter does not know how many their device has.
+/// It raises their expected votes. The vote of this node makes up for a device with a single vote.
+/// Nodes that are connected to the arbiter expect its votes already, but the arbiter does not know
+/// how many their device has.
 pub(super) fn danger_of_unseen_nodes(
     node: Node<'_>,
     new: &CorosyncConf,
@@ -31,7 +34,8 @@ pub(super) fn danger_of_unseen_nodes(
     })
 }
 
-/// Warns that the other nodes may still run with a key that this one gives up. Only a running corosync could show that.
+/// Warns that the other nodes may still run with a key that this one gives up. Only a running
+/// corosync could show that.
 pub(super) fn danger_of_mixed_keys(node: Node<'_>) -> Option<String> {
     let mut keys = EXCLUDED_UNTIL_RESTART.into_iter();
     let key = keys.find(|key| node.conf.text.is_set(key))?;

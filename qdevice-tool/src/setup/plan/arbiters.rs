@@ -54,7 +54,8 @@ pub(super) fn plan(site: &Site, wish: &SetArbiters, answers: &Answers) -> Result
     if node.corosync.is_some() {
         plan.goal = Goal::Running;
         plan.load(node, &new)?;
-        // `--configure` or an editor has written the device, so this command does the rest of `join`.
+        // `--configure` or an editor has written the device, so this command does the rest of
+        // `join`.
         if !node.has_used_device() {
             check_written_device(node, &new)?;
             plan.check_timeouts(node, &after);
@@ -109,7 +110,8 @@ fn has_other_family(host: &str, config: &ClientConfig, answers: &Answers) -> boo
 }
 
 impl Plan {
-    /// Guards a change of the arbiters against C programs. Our daemons change together, or wait for each other.
+    /// Guards a change of the arbiters against C programs. Our daemons change together, or wait for
+    /// each other.
     ///
     /// `of_token` has made a token, which only our arbiter does.
     pub(super) fn change_arbiters(
@@ -137,7 +139,8 @@ impl Plan {
             let text = "The new arbiter may be running the C version, which does not report which nodes use it. If another node \
                 runs the C version too, a split can leave both halves quorate until every node has the new arbiter. To prevent \
                 that, stop the current arbiter first.";
-            // A C arbiter hides the programs of the other nodes, but a vote shows that it still works.
+            // A C arbiter hides the programs of the other nodes, but a vote shows that it still
+            // works.
             if node.has_voting_member() {
                 self.questions.push(text.to_owned());
             } else {

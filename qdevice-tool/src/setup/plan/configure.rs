@@ -1,4 +1,5 @@
-//! Plans `--configure` of the certificate program, which changes the file and leaves reload and start to the administrator.
+//! Plans `--configure` of the certificate program, which changes the file and leaves reload and
+//! start to the administrator.
 
 use super::join::{end_two_node, odd_nodes};
 use super::terms::{check_own_id, check_same_nodes, check_same_rules, danger_of_hidden_node};
@@ -34,7 +35,8 @@ pub(super) fn plan(site: &Site, hosts: &[String], port: u16, answers: &Answers) 
         plan.check_timeouts(node, &config);
         if let (Some(terms), true) = (&answers.terms, node.conf.is_cluster()) {
             check_own_id(node, terms, answers)?;
-            // A script may bring a finished file to a new node before the running nodes load theirs.
+            // A script may bring a finished file to a new node before the running nodes load
+            // theirs.
             if arbiters_of(&node.conf.text) != hosts {
                 check_same_nodes(node, terms)?;
                 check_same_rules(&config, terms, None)?;

@@ -1,6 +1,7 @@
 //! Plans the wait of a daemon for the other nodes.
 //!
-//! A new device waits. So does every change of arbiter without a stored agreement, because the nodes cannot make it together.
+//! A new device waits. So does every change of arbiter without a stored agreement, because the
+//! nodes cannot make it together.
 
 use crate::setup::step::{Plan, Step, Stored};
 use crate::setup::wish::Answers;
@@ -53,7 +54,8 @@ impl Plan {
         }
     }
 
-    /// The wait comes before the change of the file, so that it also holds after a crash between the two steps.
+    /// The wait comes before the change of the file, so that it also holds after a crash between
+    /// the two steps.
     fn begin_wait(&mut self, step: Step) {
         if !self.steps.iter().any(Step::begins_wait) {
             let done_before = self.up_to_enrolment().map_or(0, |(steps, _)| steps.len());
@@ -75,7 +77,8 @@ impl Plan {
 
     /// Leaves no wait behind if a daemon works with these arbiters, and keeps running.
     ///
-    /// That daemon would never end the wait. It would begin only at the next boot, when the other nodes may be down.
+    /// That daemon would never end the wait. It would begin only at the next boot, when the other
+    /// nodes may be down.
     pub(super) fn drop_idle_wait(&mut self, node: Node<'_>, config: &ClientConfig) {
         let daemon = &node.site.daemon;
         if daemon.works()
@@ -90,7 +93,8 @@ impl Plan {
     }
 }
 
-/// Fails if the daemon may count other arbiters than a node that is up. A take-over vouches only for the nodes that are off.
+/// Fails if the daemon may count other arbiters than a node that is up. A take-over vouches only
+/// for the nodes that are off.
 fn check_peers_agree(node: Node<'_>, report: &DeviceReport) -> Result<()> {
     let reasons = [AwaitedFor::Configuration, AwaitedFor::OtherServer];
     let differing = report.awaited_after_join(&reasons);

@@ -155,7 +155,8 @@ fn changes_ca(wish: &Join, answers: &Answers) -> bool {
 
 /// Returns the edit that switches `two_node` off.
 ///
-/// A running sbd does not notice that the key is deleted. It would still require both nodes, and reset the one that survives.
+/// A running sbd does not notice that the key is deleted. It would still require both nodes, and
+/// reset the one that survives.
 pub(super) fn end_two_node(node: Node<'_>) -> Option<Edit> {
     let is_set = node.conf.text.is_set(TWO_NODE);
     if node.site.sbd.is_some() && (is_set || node.conf.nodes.len() == 2) {
@@ -164,7 +165,8 @@ pub(super) fn end_two_node(node: Node<'_>) -> Option<Edit> {
     is_set.then_some(Edit::Key(Remedy::Remove(TWO_NODE)))
 }
 
-/// Returns the algorithm of the device. An odd number of nodes has no default, because each algorithm has a price there.
+/// Returns the algorithm of the device. An odd number of nodes has no default, because each
+/// algorithm has a price there.
 fn choose_algorithm(node: Node<'_>, wish: &Join) -> Result<Algorithm> {
     if node.conf.text.has_device() {
         let present = node.conf.text.algorithm();
@@ -248,7 +250,8 @@ fn check_new_device(node: Node<'_>, new: &CorosyncConf) -> Result<()> {
         return Ok(());
     };
     check_edits(node, VOTE_SECTIONS)?;
-    // votequorum shows the votes of a device that another node has loaded. The cluster then already expects them.
+    // votequorum shows the votes of a device that another node has loaded. The cluster then already
+    // expects them.
     let of_others = corosync.view.device_votes;
     let own = new.votes().device_votes();
     let absent = node.absent();
@@ -335,7 +338,8 @@ impl Plan {
 
     /// Puts the arbiter of the token in place of those in the file.
     ///
-    /// They stay if one of them accepts this node: a token names only one arbiter, and possibly by another name.
+    /// They stay if one of them accepts this node: a token names only one arbiter, and possibly by
+    /// another name.
     fn replace_arbiters(
         &mut self,
         node: Node<'_>,

@@ -2,8 +2,9 @@
 //!
 //! An error is a refusal. It names the steps that work instead.
 //!
-//! A refusal or a question stops a script. So a command has one only if it cannot do its job, or if it sees that it would allow
-//! split brain, cause a reset, or end a quorum. Everything else is a warning.
+//! A refusal or a question stops a script. So a command has one only if it cannot do its job, or if
+//! it sees that it would allow split brain, cause a reset, or end a quorum. Everything else is a
+//! warning.
 
 mod apart;
 mod arbiters;
@@ -48,7 +49,8 @@ pub(super) fn plan(site: &Site, wish: &Wish, answers: &Answers) -> Result<Plan> 
     Ok(plan)
 }
 
-/// Fails if corosync runs with a device, but its file is missing. The plan would take the node for a machine without a cluster.
+/// Fails if corosync runs with a device, but its file is missing. The plan would take the node for
+/// a machine without a cluster.
 fn check_file_exists(site: &Site) -> Result<()> {
     let has_device = matches!(&site.corosync, Ok(Some(corosync)) if corosync.has_device());
     if has_device && matches!(site.conf, Ok(None)) {
@@ -62,7 +64,8 @@ fn check_file_exists(site: &Site) -> Result<()> {
 
 /// Fails if the file has lost the device with which the daemon works, and `new` has another one.
 ///
-/// The guards of a change compare with the file. The default device would also cost the cluster its settings and further arbiters.
+/// The guards of a change compare with the file. The default device would also cost the cluster its
+/// settings and further arbiters.
 fn check_lost_device(node: Node<'_>, new: &CorosyncConf) -> Result<()> {
     let daemon = &node.site.daemon;
     let has_lost_it =
@@ -82,7 +85,8 @@ fn check_lost_device(node: Node<'_>, new: &CorosyncConf) -> Result<()> {
     Ok(())
 }
 
-/// Fails if the wait for the first vote could not end, because this node cannot store the agreement of the nodes.
+/// Fails if the wait for the first vote could not end, because this node cannot store the agreement
+/// of the nodes.
 fn check_disk(site: &Site, plan: &Plan, answers: &Answers) -> Result<()> {
     match &answers.disk_fault {
         Some(fault) if plan.steps.iter().any(Step::begins_wait) => {
@@ -196,9 +200,11 @@ fn check_cluster_name(node: Node<'_>) -> Result<()> {
     Ok(())
 }
 
-/// Fails if these sections have edits that corosync has not loaded. A plan would depend on them, and might load them.
+/// Fails if these sections have edits that corosync has not loaded. A plan would depend on them,
+/// and might load them.
 ///
-/// Nodes with other timers still form a ring, so such an edit is only [a warning](danger_of_edits). Another cipher would split them.
+/// Nodes with other timers still form a ring, so such an edit is only [a warning](danger_of_edits).
+/// Another cipher would split them.
 fn check_edits(node: Node<'_>, sections: &[&str]) -> Result<()> {
     let Some(corosync) = node.corosync.filter(|_| !node.is_new_machine()) else {
         return Ok(());
@@ -281,7 +287,8 @@ impl Plan {
             Err(refusal) => bail!("{}, {refusal}", conf.file.path()),
         };
         if !edits.are_in(&conf.text) {
-            // A change of the shared file reaches every node at once. So corosync first shows that it takes the old file.
+            // A change of the shared file reaches every node at once. So corosync first shows that
+            // it takes the old file.
             if conf.file.path() == SHARED_CONF && !self.steps.contains(&Step::Reload) {
                 self.steps.push(Step::Reload);
             }
@@ -359,7 +366,8 @@ impl Plan {
         }
     }
 
-    /// Guards names with several addresses. A node connects to any of them, so they must lead to one server.
+    /// Guards names with several addresses. A node connects to any of them, so they must lead to
+    /// one server.
     fn check_addresses(&mut self, names: &[String], answers: &Answers) -> Result<()> {
         for name in names {
             let Some(host) = answers.hosts.get(name) else {
@@ -383,10 +391,12 @@ impl Plan {
         Ok(())
     }
 
-    /// Guards a change of the port: fails while an arbiter answers on the old one, and warns that it must stay closed.
+    /// Guards a change of the port: fails while an arbiter answers on the old one, and warns that
+    /// it must stay closed.
     ///
-    /// The nodes agree on hosts, but not on the port. So a node uses a new port at once, also for the earlier arbiters, while
-    /// the other nodes still use the old one. Two servers on one host could then give the vote to both halves of a split.
+    /// The nodes agree on hosts, but not on the port. So a node uses a new port at once, also for
+    /// the earlier arbiters, while the other nodes still use the old one. Two servers on one host
+    /// could then give the vote to both halves of a split.
     fn change_port(&mut self, old: &ClientConfig, port: u16, answers: &Answers) -> Result<()> {
         if old.port == port {
             return Ok(());
@@ -412,7 +422,8 @@ impl Plan {
     }
 }
 
-/// Returns the reasons why a list of arbiters survives fewer failures than it seems to. Fails if it has a server twice.
+/// Returns the reasons why a list of arbiters survives fewer failures than it seems to. Fails if it
+/// has a server twice.
 fn weaknesses_of_list(node: Node<'_>, names: &[String], answers: &Answers) -> Result<Vec<String>> {
     let known = |name| Some((name, answers.hosts.get(name)?));
     let hosts: Vec<_> = names.iter().filter_map(known).collect();

@@ -1,4 +1,5 @@
-//! Plans `remove`: takes the quorum device out of this node, or undoes a `join` that is not finished.
+//! Plans `remove`: takes the quorum device out of this node, or undoes a `join` that is not
+//! finished.
 
 use super::join::end_two_node;
 use super::{check_cluster_name, check_edits, check_writable, danger_of_edits};
@@ -45,14 +46,17 @@ pub(super) fn plan(site: &Site) -> Result<Plan> {
 
     if node.lets_minority_win() && node.has_working_peer() {
         plan.leave_daemon_off(node)?;
-        // A daemon that is stopped may still be enabled, and votequorum does not show that. So all nodes are named.
+        // A daemon that is stopped may still be enabled, and votequorum does not show that. So all
+        // nodes are named.
         plan.goal = Goal::DaemonOff(node.peers());
         return Ok(plan);
     }
-    // Nodes learn the votes of the device from each other, and only a reload makes all of them forget those votes.
+    // Nodes learn the votes of the device from each other, and only a reload makes all of them
+    // forget those votes.
     let reloads = node.conf.file != ConfFile::Own || !node.has_working_peer();
     let runs_with_file = |it: &Corosync| it.has_device() && it.has_loaded(&node.conf.local);
-    // Even a refused reload deletes the missing keys from cmap, and the daemon could not start again. So the old file goes first.
+    // Even a refused reload deletes the missing keys from cmap, and the daemon could not start
+    // again. So the old file goes first.
     if reloads && node.corosync.is_some_and(runs_with_file) {
         plan.steps.push(Step::Reload);
     }
@@ -120,7 +124,8 @@ const KEYS_OF_JOIN: [&str; 6] = [
     "net.tls",
 ];
 
-/// Fails if an editor has deleted the section of the device, but has left its votes in `expected_votes`.
+/// Fails if an editor has deleted the section of the device, but has left its votes in
+/// `expected_votes`.
 fn check_expected_votes(node: Node<'_>) -> Result<()> {
     const KEY: &str = "quorum.expected_votes";
     let text = &node.conf.text;
@@ -141,14 +146,16 @@ fn check_expected_votes(node: Node<'_>) -> Result<()> {
     Ok(())
 }
 
-/// votequorum expects the votes of the device as long as one node has it, but counts them only where a daemon casts them.
+/// votequorum expects the votes of the device as long as one node has it, but counts them only
+/// where a daemon casts them.
 const MEANWHILE: &str = "Until this command has finished on the last node, the failure of one node can stop the others. Run it \
     on all nodes promptly, and do not reboot any of them in the meantime.";
 
 const RELOADS: &str = "Every node will now load its own corosync.conf. If you have edited that file on another node, finish \
                        or undo the edit first.";
 
-/// Warns that the quorum will stay above the majority of the nodes, because corosync remembers the votes of the device.
+/// Warns that the quorum will stay above the majority of the nodes, because corosync remembers the
+/// votes of the device.
 fn danger_of_tracked_votes(node: Node<'_>) -> Option<String> {
     let tracked = node.corosync?.tracked_votes()?;
     let of_nodes = node.conf.text.votes().node_votes();
@@ -161,7 +168,8 @@ fn danger_of_tracked_votes(node: Node<'_>) -> Option<String> {
     })
 }
 
-/// Whether votequorum still expects the votes of a device that no node has registered. It has learnt them from another node.
+/// Whether votequorum still expects the votes of a device that no node has registered. It has
+/// learnt them from another node.
 fn has_stale_votes(node: Node<'_>) -> bool {
     let is_stale = |it: &Corosync| it.view.device_votes != 0 && it.has_loaded(&node.conf.local);
     node.corosync.is_some_and(is_stale)
@@ -177,7 +185,8 @@ fn uses_device(node: Node<'_>) -> bool {
             .is_some_and(|it| it.has_rest_of_device(&node.conf.text))
 }
 
-/// Fails while a node is down. It would keep the device, and could be quorate with it beside the others.
+/// Fails while a node is down. It would keep the device, and could be quorate with it beside the
+/// others.
 fn check_all_nodes_up(node: Node<'_>) -> Result<()> {
     let reason = "All nodes must be up to remove the quorum device";
     if node.corosync.is_none() && node.conf.nodes.len() != 1 {
@@ -204,12 +213,14 @@ fn check_all_nodes_up(node: Node<'_>) -> Result<()> {
 enum TwoNode {
     /// The unfinished `join` has removed it, and the other node may still have it.
     AsBefore,
-    /// corosync has not loaded the device, and still runs with the key. Beside a loaded device, the key has no effect.
+    /// corosync has not loaded the device, and still runs with the key. Beside a loaded device, the
+    /// key has no effect.
     InEffect,
     FenceDevices,
 }
 
-/// `two_node` makes both nodes quorate after a split, and a watchdog resets only a node without quorum. So it needs a proof.
+/// `two_node` makes both nodes quorate after a split, and a watchdog resets only a node without
+/// quorum. So it needs a proof.
 fn two_node_reason(node: Node<'_>) -> Option<TwoNode> {
     let conf = node.conf;
     let [one, other] = conf.nodes[..] else {
@@ -239,7 +250,8 @@ fn two_node_reason(node: Node<'_>) -> Option<TwoNode> {
     (can_fence && !has_only_watchdog(node.site)).then_some(TwoNode::FenceDevices)
 }
 
-/// Whether sbd resets a node as soon as it does not trust the quorum. With `two_node`, it trusts none that lacks a node.
+/// Whether sbd resets a node as soon as it does not trust the quorum. With `two_node`, it trusts
+/// none that lacks a node.
 fn has_only_watchdog(site: &Site) -> bool {
     site.sbd.as_ref().is_some_and(|sbd| !sbd.has_disk())
 }
@@ -280,7 +292,8 @@ fn consequence(node: Node<'_>, two_node: Option<TwoNode>) -> String {
 }
 
 impl Plan {
-    /// The last node reloads the files of all nodes. So each node checks its own, also if it reloads nothing.
+    /// The last node reloads the files of all nodes. So each node checks its own, also if it
+    /// reloads nothing.
     fn check_own_file(&mut self, node: Node<'_>) -> Result<()> {
         self.warnings.extend(danger_of_edits(node));
         check_edits(node, CLUSTER_SECTIONS)
@@ -300,12 +313,14 @@ impl Plan {
 
     /// Stops the daemon while the file still has the device.
     ///
-    /// The other nodes may then remove theirs. If a single node can win, its daemon must not vote when someone starts it again.
+    /// The other nodes may then remove theirs. If a single node can win, its daemon must not vote
+    /// when someone starts it again.
     fn leave_daemon_off(&mut self, node: Node<'_>) -> Result<()> {
         let daemon = &node.site.daemon;
         self.stop_daemon(daemon)?;
         if node.lets_minority_win() && (!daemon.is_joining() || daemon.waits_for_change) {
-            // A running daemon would not see the wait. The others may go on as soon as this one is disabled.
+            // A running daemon would not see the wait. The others may go on as soon as this one is
+            // disabled.
             let disable = self.steps.iter().position(|step| *step == Step::Disable);
             let disable = disable.map(|at| self.steps.remove(at));
             self.steps.push(Step::HoldVoteBack);

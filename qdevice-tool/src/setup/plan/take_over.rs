@@ -1,6 +1,7 @@
 //! Decides before the first step whether a change of the arbiters can do without the absent nodes.
 //!
-//! Those nodes still count the earlier arbiters. So the change needs a take-over, which is safe only if these arbiters are lost.
+//! Those nodes still count the earlier arbiters. So the change needs a take-over, which is safe
+//! only if these arbiters are lost.
 
 use super::addresses;
 use crate::refusal::refuse;
@@ -50,7 +51,8 @@ pub(in crate::setup) fn overruled(
     overruled
 }
 
-/// Fails if more than half of a list of earlier arbiters answer. `absent` names the nodes that may have their vote.
+/// Fails if more than half of a list of earlier arbiters answer. `absent` names the nodes that may
+/// have their vote.
 pub(in crate::setup) fn check_lost(
     list: &[Address],
     answers: impl Fn(&Address) -> bool,
@@ -110,7 +112,8 @@ impl Plan {
         for list in &lists {
             check_lost(list, |one| answers.earlier.contains(one), &absent)?;
         }
-        // A second plan ends the wait when the daemon runs. Its questions must come before the first step.
+        // A second plan ends the wait when the daemon runs. Its questions must come before the
+        // first step.
         if self.will_wait(node)
             && node.peers_without_device().is_empty()
             && !node.has_working_peer()
@@ -122,7 +125,8 @@ impl Plan {
 
     /// Fails if the steps would end the quorum, and only a take-over could bring it back.
     ///
-    /// Beside a node that has the vote, the command continues: that node may have the new arbiters already.
+    /// Beside a node that has the vote, the command continues: that node may have the new arbiters
+    /// already.
     pub(super) fn check_quorum_returns(
         &self,
         node: Node<'_>,
@@ -181,7 +185,8 @@ fn has_same_hosts(one: &[Address], other: &[Address]) -> bool {
     one.len() == other.len() && one.iter().all(is_in_other)
 }
 
-/// Returns the votes of the members and the votes that they need, if the partition is quorate and no other node has the device's vote.
+/// Returns the votes of the members and the votes that they need, if the partition is quorate and
+/// no other node has the device's vote.
 fn votes_without_device(node: Node<'_>) -> Option<(u32, u32)> {
     let view = node.view()?;
     if !view.quorate || node.peers().iter().any(|peer| view.has_vote(*peer)) {

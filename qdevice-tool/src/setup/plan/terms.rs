@@ -1,4 +1,5 @@
-//! Compares this node with the nodes that the arbiter of a token already serves under its cluster name.
+//! Compares this node with the nodes that the arbiter of a token already serves under its cluster
+//! name.
 
 use super::on_node;
 use crate::setup::wish::Answers;
@@ -9,7 +10,8 @@ use libqdevice::base::Algorithm;
 use libqdevice::client::ClientConfig;
 use tool_common::problem::Problem;
 
-/// Fails if a copy of this cluster uses the arbiter. A node would take the place of one of the other cluster at the next reconnect.
+/// Fails if a copy of this cluster uses the arbiter. A node would take the place of one of the
+/// other cluster at the next reconnect.
 pub(super) fn check_own_id(node: Node<'_>, terms: &Terms, answers: &Answers) -> Result<()> {
     let is_new =
         !node.conf.text.has_device() && matches!(node.site.daemon.process, Process::Stopped);
@@ -31,7 +33,8 @@ pub(super) fn check_own_id(node: Node<'_>, terms: &Terms, answers: &Answers) -> 
     Ok(())
 }
 
-/// Fails if connected nodes have another list of nodes. The arbiter could no longer decide for them when one fails.
+/// Fails if connected nodes have another list of nodes. The arbiter could no longer decide for them
+/// when one fails.
 pub(super) fn check_same_nodes(node: Node<'_>, terms: &Terms) -> Result<()> {
     let own = node.conf.nodes.iter().copied().collect();
     if !node.has_used_device() && terms.node_lists.iter().any(|list| *list != own) {
@@ -80,7 +83,8 @@ pub(super) const OTHER_ALGORITHM: &str =
 const COPY_DEVICE: &str =
     "copy the quorum section of corosync.conf from one of them, then run this command again";
 
-/// Warns of an arbiter that runs on a node. Only the server knows that, if the token has an address that corosync does not use.
+/// Warns of an arbiter that runs on a node. Only the server knows that, if the token has an address
+/// that corosync does not use.
 pub(super) fn danger_of_hidden_node(
     host: &str,
     terms: &Terms,

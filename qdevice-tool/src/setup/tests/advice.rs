@@ -1,4 +1,5 @@
-//! Runs the diagnosis on random clusters with random mishaps. The model refutes its verdict, and follows its fixes.
+//! Runs the diagnosis on random clusters with random mishaps. The model refutes its verdict, and
+//! follows its fixes.
 
 use super::cases::whole;
 use super::faults::{When, faults, is_announced};
@@ -130,7 +131,8 @@ fn refutation(world: &World, index: usize) -> Option<&'static str> {
     (!serves(&up, false)).then_some("the failure of the arbiter")
 }
 
-/// Whether `wait --safe` ends with 0 on all nodes. Panics if the model then does not survive the loss of some host.
+/// Whether `wait --safe` ends with 0 on all nodes. Panics if the model then does not survive the
+/// loss of some host.
 fn allows_reboot(world: &World, history: &[String]) -> bool {
     let all: Vec<usize> = (0..world.nodes.len()).collect();
     let says_yes = |node: &usize| {
@@ -276,7 +278,8 @@ impl Administrator<'_> {
         Ok(())
     }
 
-    /// Does the work by hand that a finding asks for. The scenarios `cure-…` follow its words on real nodes.
+    /// Does the work by hand that a finding asks for. The scenarios `cure-…` follow its words on
+    /// real nodes.
     #[expect(
         clippy::wildcard_enum_match_arm,
         reason = "the model has no other faults"
@@ -301,7 +304,8 @@ impl Administrator<'_> {
                 let world = &mut *self.world;
                 Administrator { world, here }.follow(finding)?;
             }
-            // Every other finding or refusal with such a fix concerns a file that a template has replaced.
+            // Every other finding or refusal with such a fix concerns a file that a template has
+            // replaced.
             _ => {
                 let running = self.world.nodes[self.here].loaded.clone();
                 let running = running.ok_or("the model has nothing to repair")?;
@@ -313,7 +317,8 @@ impl Administrator<'_> {
         Ok(())
     }
 
-    /// Runs `join` with a token. The fix asks for the algorithm of the other nodes where it cannot know it.
+    /// Runs `join` with a token. The fix asks for the algorithm of the other nodes where it cannot
+    /// know it.
     fn enrol(&mut self, places: &[usize], algorithm: Option<Algorithm>) -> Result<(), String> {
         let mut files = self.world.nodes.iter().map(|node| &node.file);
         let has_lms = files.any(|file| file.has_device() && file.algorithm() == Algorithm::Lms);
@@ -354,7 +359,8 @@ impl Administrator<'_> {
     }
 }
 
-/// Returns the codes whose fixes the trial has followed, and whether `status` has ever been content.
+/// Returns the codes whose fixes the trial has followed, and whether `status` has ever been
+/// content.
 fn trial(seed: u64) -> (Vec<&'static str>, bool) {
     let mut dice = Dice(SplitMix64::new(seed));
     let mut world = dice.world();
@@ -446,7 +452,8 @@ fn check_harm(before: &World, after: &World, finding: &Finding, history: &[Strin
     }
 }
 
-/// Lets a template write the device into the files of the first nodes, which get certificates. The administrator may reload.
+/// Lets a template write the device into the files of the first nodes, which get certificates. The
+/// administrator may reload.
 fn write_device(world: &mut World, dice: &mut Dice, wish: &Wish) -> String {
     let mut joined = world.clone();
     joined.nodes.iter_mut().for_each(|node| node.sbd = None);
@@ -507,7 +514,8 @@ fn verdict_allows_reboot_only_with_enough_votes() {
 
 #[test]
 fn fix_that_ends_the_quorum_waits_for_all_nodes() {
-    // Each edit is loaded. The fixes are another edit, a restart of the daemon, and a restart of the cluster.
+    // Each edit is loaded. The fixes are another edit, a restart of the daemon, and a restart of
+    // the cluster.
     for (count, key, value, words) in [
         (4, "quorum.device.votes", "1", "set quorum.device.votes"),
         (

@@ -35,7 +35,8 @@ fn conf(nodes: usize, quorum: &str) -> CorosyncConf {
     CorosyncConf::parse(text.as_bytes())
 }
 
-/// Returns a running cluster without a device. The arbiters `a` and `copy` have one CA, and `other` has another one.
+/// Returns a running cluster without a device. The arbiters `a` and `copy` have one CA, and `other`
+/// has another one.
 fn cluster(nodes: usize, quorum: &str, sbd: Option<SbdModel>) -> World {
     World {
         nodes: vec![Machine::new(&conf(nodes, quorum), sbd); nodes],
@@ -63,10 +64,12 @@ struct Run {
     is_finished: bool,
 }
 
-/// Runs a command as the procedure does, with consent to everything, and interrupts it after `limit` steps.
+/// Runs a command as the procedure does, with consent to everything, and interrupts it after
+/// `limit` steps.
 ///
-/// `observe` gets the world after each step, and the questions that came before it. Panics unless the command decides before its
-/// first step, and unless it respects an earlier arbiter that answers.
+/// `observe` gets the world after each step, and the questions that came before it. Panics unless
+/// the command decides before its first step, and unless it respects an earlier arbiter that
+/// answers.
 fn run(
     world: &mut World,
     node: usize,

@@ -1,4 +1,5 @@
-//! Random clusters and wishes: with interruptions at any step, nodes that fail or reboot, and the nodes in any order.
+//! Random clusters and wishes: with interruptions at any step, nodes that fail or reboot, and the
+//! nodes in any order.
 
 use super::faults::{Fault, Faults, When, faults, is_announced};
 use super::world::{Machine, SbdModel, World};
@@ -53,7 +54,8 @@ impl Dice {
     }
 }
 
-/// Returns the plan with each mistake that a planner could make: a step is missing or comes last, or `two_node` is wrong.
+/// Returns the plan with each mistake that a planner could make: a step is missing or comes last,
+/// or `two_node` is wrong.
 fn damaged(steps: &[Step]) -> Vec<Vec<Step>> {
     let mut plans = Vec::new();
     for (at, step) in steps.iter().enumerate() {
@@ -171,7 +173,8 @@ impl Trial {
             && before.has_fence_devices
             && before.nodes.iter().any(has_two_node)
         {
-            // At the `remove` that has written two_node, the administrator has agreed that the fence devices decide.
+            // At the `remove` that has written two_node, the administrator has agreed that the
+            // fence devices decide.
             known.extend(
                 [When::Now, When::AfterReboot].map(|when| (Fault::SplitBrainWithVote, when)),
             );
@@ -202,7 +205,8 @@ impl Trial {
         }
     }
 
-    /// Checks that a running node does not add a device with other votes than one that another node has loaded.
+    /// Checks that a running node does not add a device with other votes than one that another node
+    /// has loaded.
     fn try_other_algorithm(&self, node: usize) {
         let nodes = &self.world.nodes;
         let mut loaded = nodes.iter().filter_map(|node| node.loaded.as_ref());
@@ -320,9 +324,11 @@ impl Trial {
         }
     }
 
-    /// Whether a node counts the votes as the others do, and has `two_node` only where a fence device decides.
+    /// Whether a node counts the votes as the others do, and has `two_node` only where a fence
+    /// device decides.
     ///
-    /// A node that has missed a take-over and has never joined keeps its own file. No command has a reason to change it.
+    /// A node that has missed a take-over and has never joined keeps its own file. No command has a
+    /// reason to change it.
     fn has_safe_rules(&self, node: &Machine) -> bool {
         let has_missed_device =
             |node: &Machine| self.has_taken_over && node.file == self.first_file;
@@ -384,7 +390,8 @@ fn check(world: &World, known: &Faults, asked: &str, history: &[String]) {
 
 #[test]
 fn commands_reach_their_goal_or_change_nothing() {
-    // In the two further trials, a survivor with `two_node` has a device that is written but not loaded.
+    // In the two further trials, a survivor with `two_node` has a device that is written but not
+    // loaded.
     let results: Vec<bool> = seeds(24)
         .chain([1532, 1992])
         .flat_map(|seed| Trial::new(seed).play())

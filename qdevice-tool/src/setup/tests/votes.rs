@@ -1,6 +1,7 @@
 //! Asks the model of votequorum whether the nodes of a partition are quorate.
 //!
-//! Each partition forms anew from the files that its nodes have loaded. So `wait_for_all` and earlier rings play no part.
+//! Each partition forms anew from the files that its nodes have loaded. So `wait_for_all` and
+//! earlier rings play no part.
 
 use crate::site::TWO_NODE;
 use libqdevice::base::{Algorithm, RingId};
@@ -65,7 +66,8 @@ impl Votes {
         state.is_some_and(|(is_quorate, _)| is_quorate)
     }
 
-    /// Returns whether a node is quorate, and its count of the votes. `None` unless it is a member that is up.
+    /// Returns whether a node is quorate, and its count of the votes. `None` unless it is a member
+    /// that is up.
     pub(super) fn state(
         &self,
         node: usize,

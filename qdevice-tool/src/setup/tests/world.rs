@@ -1,4 +1,5 @@
-//! A model of a cluster on which plans run. It shares no rule with the judge, so that it can refute it.
+//! A model of a cluster on which plans run. It shares no rule with the judge, so that it can refute
+//! it.
 
 use super::votes::{Voter, Votes, keys};
 use crate::fixture;
@@ -44,7 +45,8 @@ pub(super) struct Machine {
     pub(super) daemon: Option<Vec<String>>,
     pub(super) is_enabled: bool,
     pub(super) is_joining: bool,
-    /// Whether the file that holds the vote back was created beside a daemon that works. Only the next daemon reads it.
+    /// Whether the file that holds the vote back was created beside a daemon that works. Only the
+    /// next daemon reads it.
     pub(super) has_unread_wait: bool,
     /// Whether the wait is only for a change of the arbiters.
     pub(super) is_changing: bool,
@@ -167,7 +169,8 @@ impl World {
         up.len() < self.nodes.len() && up.contains(&node) && up.iter().all(waits)
     }
 
-    /// Whether a node has had its last vote from an arbiter that still runs, but that its file no longer names.
+    /// Whether a node has had its last vote from an arbiter that still runs, but that its file no
+    /// longer names.
     pub(super) fn has_left_running_arbiter(&self, node: usize) -> bool {
         let node = &self.nodes[node];
         let mut earlier = node.voted_with.iter().flatten();

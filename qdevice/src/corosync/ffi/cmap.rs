@@ -8,8 +8,8 @@ use std::ptr;
 
 /// Connection to cmap, corosync's configuration map.
 ///
-/// While corosync is synchronising a new ring, every method except [`Self::fd`] can block until the synchronisation ends,
-/// which may take half a minute or longer.
+/// While corosync is synchronising a new ring, every method except [`Self::fd`] can block until the
+/// synchronisation ends, which may take half a minute or longer.
 #[derive(Debug)]
 pub struct Cmap {
     functions: CmapFunctions,
@@ -32,11 +32,12 @@ impl Cmap {
         unsafe { borrowed_fd(|fd| (self.functions.fd_get)(self.handle, fd)) }
     }
 
-    /// Reads all pending notifications without waiting for new ones. Returns the changed keys and their new values, in order.
+    /// Reads all pending notifications without waiting for new ones. Returns the changed keys and
+    /// their new values, in order.
     pub fn dispatch(&mut self) -> Result<Vec<(String, CmapValue)>, CsError> {
         CHANGES.take();
-        // SAFETY: the handle is live. cmap_dispatch calls the callback on this thread and returns after the
-        // last one; the callback does not call the library.
+        // SAFETY: the handle is live. cmap_dispatch calls the callback on this thread and returns
+        // after the last one; the callback does not call the library.
         let code = unsafe { (self.functions.dispatch)(self.handle, DISPATCH_ALL) };
         dispatched(code, CHANGES.take())
     }
@@ -49,8 +50,8 @@ impl Cmap {
         for _ in 0..READ_ATTEMPTS {
             let mut length = 0;
             let mut kind = 0;
-            // SAFETY: the handle is live, the key a string. Without a buffer cmap_get writes only the length
-            // and the kind.
+            // SAFETY: the handle is live, the key a string. Without a buffer cmap_get writes only
+            // the length and the kind.
             let code = unsafe {
                 let length = &raw mut length;
                 let kind = &raw mut kind;
@@ -64,8 +65,8 @@ impl Cmap {
                 return Err(CsError::TOO_BIG);
             }
             bytes.resize(length, 0);
-            // SAFETY: as above. cmap_get fails if `length`, the size of the buffer, is too small. Otherwise
-            // it writes the value and sets `length` to its size.
+            // SAFETY: as above. cmap_get fails if `length`, the size of the buffer, is too small.
+            // Otherwise it writes the value and sets `length` to its size.
             let code = unsafe {
                 let length = &raw mut length;
                 let kind = &raw mut kind;
@@ -114,8 +115,8 @@ impl Cmap {
 
     fn next_key(&mut self, iterator: u64) -> Result<String, CsError> {
         let mut name = [0 as c_char; KEY_BUFFER];
-        // SAFETY: handle and iterator are live. cmap_iter_next writes a name of at most 255 bytes and a NUL,
-        // and nothing for the pointers that are null.
+        // SAFETY: handle and iterator are live. cmap_iter_next writes a name of at most 255 bytes
+        // and a NUL, and nothing for the pointers that are null.
         CsError::check(unsafe {
             let name = name.as_mut_ptr();
             (self.functions.iter_next)(
@@ -137,8 +138,8 @@ impl Cmap {
         };
         let key = CString::new(key).map_err(|_| CsError::INVALID_PARAM)?;
         let mut tracker = 0;
-        // SAFETY: the handle is live. The key is a string, which cmap copies. The null pointer is only passed
-        // back to the callback. cmap_track_add writes the tracker.
+        // SAFETY: the handle is live. The key is a string, which cmap copies. The null pointer is
+        // only passed back to the callback. cmap_track_add writes the tracker.
         CsError::check(unsafe {
             let null = ptr::null_mut();
             (self.functions.track_add)(
@@ -268,7 +269,8 @@ const KEY_BUFFER: usize = 256;
 /// Maximum size of a value. Values of corosync are much shorter.
 const VALUE_LIMIT: usize = 1 << 20;
 
-/// Maximum number of attempts to read a value. An attempt fails if the value grows after its length was read.
+/// Maximum number of attempts to read a value. An attempt fails if the value grows after its length
+/// was read.
 const READ_ATTEMPTS: u32 = 8;
 
 #[cfg(test)]

@@ -36,8 +36,8 @@ impl Cpg {
     /// Returns all pending notifications in order. Does not wait for more.
     pub fn dispatch(&mut self) -> Result<Vec<Event>, CsError> {
         NOTIFICATIONS.take();
-        // SAFETY: the handle is live. cpg_dispatch calls the callbacks on this thread and returns after the
-        // last one; the callbacks do not call the library.
+        // SAFETY: the handle is live. cpg_dispatch calls the callbacks on this thread and returns
+        // after the last one; the callbacks do not call the library.
         let code = unsafe { (self.functions.dispatch)(self.handle, DISPATCH_ALL) };
         dispatched(code, NOTIFICATIONS.take())
     }
@@ -57,7 +57,8 @@ impl Cpg {
     /// Sends a message to all members, including this process.
     pub fn send(&mut self, message: &[u8]) -> Result<(), CsError> {
         let part = IoSlice::new(message);
-        // SAFETY: the handle is live; an `IoSlice` has the layout of an `iovec`, and its bytes are copied.
+        // SAFETY: the handle is live; an `IoSlice` has the layout of an `iovec`, and its bytes are
+        // copied.
         let code =
             unsafe { (self.functions.send)(self.handle, AGREED, (&raw const part).cast(), 1) };
         CsError::check(code)
@@ -109,7 +110,8 @@ struct RawCallbacks {
 }
 
 thread_local! {
-    /// Notifications that the callbacks have collected during the current `dispatch` on this thread.
+    /// Notifications that the callbacks have collected during the current `dispatch` on this
+    /// thread.
     static NOTIFICATIONS: RefCell<Vec<Event>> = const { RefCell::new(Vec::new()) };
 }
 

@@ -1,12 +1,13 @@
-//! Bindings to libvotequorum, libcmap and libcpg, loaded at run time. All `unsafe` code of this program is here.
+//! Bindings to libvotequorum, libcmap and libcpg, loaded at run time. All `unsafe` code of this
+//! program is here.
 //!
-//! Threads, retries and the meaning of notifications are handled by the callers. The types have safe methods,
-//! because:
+//! Threads, retries and the meaning of notifications are handled by the callers. The types have
+//! safe methods, because:
 //!
 //! - Only one thread at a time uses a connection (`&mut self`).
 //! - A connection is finalized once (`Drop`).
-//! - No Rust pointer is stored by corosync. Callbacks run inside `dispatch`, on the calling thread. They
-//!   append a copy to a thread-local queue, which `dispatch` returns.
+//! - No Rust pointer is stored by corosync. Callbacks run inside `dispatch`, on the calling thread.
+//!   They append a copy to a thread-local queue, which `dispatch` returns.
 //!
 //! [C: votequorum.h, cmap.h, cpg.h; ABI of corosync 3]
 
@@ -33,8 +34,8 @@ pub struct LoadFault {
     cause: String,
 }
 
-/// Declares a struct of function pointers for one C library, with a `load` function that fills it. Functions marked with `?` are optional,
-/// because only newer releases of the library have them.
+/// Declares a struct of function pointers for one C library, with a `load` function that fills it.
+/// Functions marked with `?` are optional, because only newer releases of the library have them.
 macro_rules! library {
     ($(#[$doc:meta])* struct $name:ident from $file:literal in $package:literal {
         $($field:ident = $symbol:literal ($($arg:ty),*);)+
@@ -52,12 +53,13 @@ macro_rules! library {
                 let fault = |error: libloading::Error| LoadFault {
                     file: $file, package: $package, cause: error.to_string(),
                 };
-                // SAFETY: the initialisers of corosync's and libqb's libraries may run at any time in any
-                // thread; they only set up logging tables of their own.
+                // SAFETY: the initialisers of corosync's and libqb's libraries may run at any time
+                // in any thread; they only set up logging tables of their own.
                 let library = unsafe { libloading::Library::new(std::ffi::OsStr::new($file)) }.map_err(fault)?;
                 let functions = Self { $(
-                    // SAFETY: the symbol is a function with this signature in every library with this soname
-                    // (votequorum.h, cmap.h, cpg.h). The library is never closed, see below.
+                    // SAFETY: the symbol is a function with this signature in every library with
+                    // this soname (votequorum.h, cmap.h, cpg.h). The library is never closed, see
+                    // below.
                     $field: *unsafe {
                         library.get::<unsafe extern "C" fn($($arg),*) -> std::ffi::c_int>($symbol)
                     }.map_err(fault)?,

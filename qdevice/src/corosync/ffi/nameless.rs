@@ -1,6 +1,7 @@
 //! Removes a quorum device without a name from votequorum.
 //!
-//! libvotequorum rejects empty names, so this request is sent without it. [C: `ipc_votequorum.h`, qbipcc.h]
+//! libvotequorum rejects empty names, so this request is sent without it. [C: `ipc_votequorum.h`,
+//! qbipcc.h]
 
 use crate::corosync::CsError;
 use std::ffi::{c_char, c_void};
@@ -93,7 +94,8 @@ impl Functions {
     fn load() -> Result<Self, libloading::Error> {
         // SAFETY: libvotequorum has already loaded this library.
         let library = unsafe { libloading::Library::new("libqb.so.100") }?;
-        // SAFETY: the symbols are functions with these signatures in every library with this soname.
+        // SAFETY: the symbols are functions with these signatures in every library with this
+        // soname.
         let functions = unsafe {
             Self {
                 connect: *library.get(b"qb_ipcc_connect\0")?,

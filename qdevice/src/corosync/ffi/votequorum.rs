@@ -38,8 +38,8 @@ impl Votequorum {
     /// Returns all pending notifications in order. Does not wait for more.
     pub fn dispatch(&mut self) -> Result<Vec<Event>, CsError> {
         NOTIFICATIONS.take();
-        // SAFETY: the handle is live. votequorum_dispatch calls the callbacks on this thread and returns
-        // after the last one; the callbacks do not call the library.
+        // SAFETY: the handle is live. votequorum_dispatch calls the callbacks on this thread and
+        // returns after the last one; the callbacks do not call the library.
         let code = unsafe { (self.functions.dispatch)(self.handle, DISPATCH_ALL) };
         dispatched(code, NOTIFICATIONS.take())
     }
@@ -84,24 +84,27 @@ impl Votequorum {
         CsError::check(unsafe { (self.functions.update)(self.handle, old.as_ptr(), new.as_ptr()) })
     }
 
-    /// Casts (`cast` = 1) or withholds (`cast` = 0) the device's vote in `ring`. The call also tells votequorum that the device is alive.
+    /// Casts (`cast` = 1) or withholds (`cast` = 0) the device's vote in `ring`. The call also
+    /// tells votequorum that the device is alive.
     pub fn poll(&mut self, name: &CStr, cast: u32, ring: RingId) -> Result<(), CsError> {
         let ring = RawRing {
             node: ring.node.0,
             seq: ring.seq,
         };
-        // SAFETY: the handle is live; the name is a string that is copied; the ring is passed by value.
+        // SAFETY: the handle is live; the name is a string that is copied; the ring is passed by
+        // value.
         CsError::check(unsafe { (self.functions.poll)(self.handle, name.as_ptr(), cast, ring) })
     }
 
-    /// Enables (`allow` = 1) or disables (`allow` = 0) "master wins". If enabled, a partition with the device's vote is quorate even without a
-    /// majority.
+    /// Enables (`allow` = 1) or disables (`allow` = 0) "master wins". If enabled, a partition with
+    /// the device's vote is quorate even without a majority.
     pub fn master_wins(&mut self, name: &CStr, allow: u32) -> Result<(), CsError> {
         // SAFETY: the handle is live; the name is a string that is copied.
         CsError::check(unsafe { (self.functions.master_wins)(self.handle, name.as_ptr(), allow) })
     }
 
-    /// Sets the device's status text, which `corosync-quorumtool` shows on all nodes. An empty string removes the text.
+    /// Sets the device's status text, which `corosync-quorumtool` shows on all nodes. An empty
+    /// string removes the text.
     ///
     /// Does nothing if the installed libvotequorum is too old to support a status text.
     pub fn set_text(&mut self, text: &str) -> Result<(), CsError> {
@@ -132,7 +135,8 @@ impl Drop for Votequorum {
 /// State of one node. [C: `struct votequorum_info`]
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Info {
-    /// Id of the node. This is always the real id, even if the caller passed 0 to select the local node.
+    /// Id of the node. This is always the real id, even if the caller passed 0 to select the local
+    /// node.
     pub node: NodeId,
     /// State of the node, or `None` if its number is unknown.
     pub state: Option<NodeState>,
@@ -145,8 +149,8 @@ pub struct Info {
     pub total_votes: u32,
     /// Votes needed for quorum.
     pub quorum: u32,
-    /// Bit flags from votequorum.h: quorate (2), wait for all (4), device registered (64), device alive (128), device casts its vote (256) and
-    /// master wins (512).
+    /// Bit flags from votequorum.h: quorate (2), wait for all (4), device registered (64), device
+    /// alive (128), device casts its vote (256) and master wins (512).
     pub flags: u32,
     pub qdevice_votes: u32,
     /// Name of the device; empty if none is registered.
@@ -278,7 +282,8 @@ unsafe extern "C" fn on_nodes(_: u64, _: u64, ring: RawRing, count: u32, nodes: 
     });
 }
 
-/// Encodes a status text for `corosync-quorumtool`, by truncating it to votequorum's size limit and appending a NUL.
+/// Encodes a status text for `corosync-quorumtool`, by truncating it to votequorum's size limit and
+/// appending a NUL.
 fn extra_info(text: &str) -> Vec<u8> {
     if text.is_empty() {
         return Vec::new();

@@ -48,9 +48,11 @@ impl CmapClient {
         Ok(())
     }
 
-    /// Starts reporting changes to the configuration and to the `wait_for_all` status. [C: qdevice-cmap.c]
+    /// Starts reporting changes to the configuration and to the `wait_for_all` status. [C:
+    /// qdevice-cmap.c]
     pub(super) fn follow(&mut self) -> Result<(), FollowFault> {
-        // If a ring has begun to form since the snapshot, a request on the old connection would make corosync spin.
+        // If a ring has begun to form since the snapshot, a request on the old connection would
+        // make corosync spin.
         if let Ok(fresh) = Cmap::connect() {
             self.connection = Some(fresh);
         }
@@ -66,7 +68,8 @@ impl CmapClient {
         Ok(())
     }
 
-    /// Reports the current configuration if it differs from `known`. This catches changes made before [`Self::follow`] was called.
+    /// Reports the current configuration if it differs from `known`. This catches changes made
+    /// before [`Self::follow`] was called.
     ///
     /// Errors are ignored, because the next dispatch detects a lost connection.
     pub(super) fn report_change_since(&mut self, known: &CmapSnapshot) {
@@ -93,7 +96,8 @@ impl CmapClient {
         Ok(snapshot)
     }
 
-    /// Cancels `wait_for_all` by setting the key `quorum.cancel_wait_for_all`. votequorum resets the key immediately. [votequorum(5)]
+    /// Cancels `wait_for_all` by setting the key `quorum.cancel_wait_for_all`. votequorum resets
+    /// the key immediately. [votequorum(5)]
     pub(super) fn cancel_wait_for_all(&mut self) {
         const KEY: &CStr = c"quorum.cancel_wait_for_all";
         if let Err(error) = self.connected().and_then(|cmap| cmap.set_u8(KEY, 1)) {
@@ -110,10 +114,12 @@ impl CmapClient {
         Ok(())
     }
 
-    /// Reads the pending notifications, and reports any change of the `wait_for_all` status. Returns whether any other key has changed.
+    /// Reads the pending notifications, and reports any change of the `wait_for_all` status.
+    /// Returns whether any other key has changed.
     ///
-    /// The status is taken from the notification rather than requested from cmap. It often changes while a ring is synchronising, and a request
-    /// at that time would send corosync into a busy loop.
+    /// The status is taken from the notification rather than requested from cmap. It often changes
+    /// while a ring is synchronising, and a request at that time would send corosync into a busy
+    /// loop.
     fn has_config_changed(&mut self) -> Result<bool, CsError> {
         let changes = self.connected()?.dispatch()?;
         if let Some((_, status)) = changes.iter().rfind(|(key, _)| key == WAIT_STATUS) {
@@ -136,19 +142,21 @@ impl CmapClient {
                 return Ok(None);
             }
             let snapshot = self.snapshot()?;
-            // corosync applies a reload between two requests, so the snapshot is consistent if no change was reported while it was read.
+            // corosync applies a reload between two requests, so the snapshot is consistent if no
+            // change was reported while it was read.
             if !self.has_config_changed()? {
                 return Ok(Some(snapshot));
             }
         }
-        // The configuration keeps changing, so accept this snapshot. The next change will trigger a complete new one.
+        // The configuration keeps changing, so accept this snapshot. The next change will trigger a
+        // complete new one.
         self.snapshot().map(Some)
     }
 
     /// Whether corosync is reloading its configuration.
     ///
-    /// The C program only checks `config.totemconfig_reload_in_progress`, but that key stays set after a failed reload. This method therefore
-    /// checks `config.reload_in_progress` too.
+    /// The C program only checks `config.totemconfig_reload_in_progress`, but that key stays set
+    /// after a failed reload. This method therefore checks `config.reload_in_progress` too.
     fn reload_in_progress(&mut self) -> Result<bool, CsError> {
         let cmap = self.connected()?;
         let parsing = cmap.get(TOTEM_RELOAD)?;
@@ -188,7 +196,8 @@ const FOLLOWED: [(&str, Track, &str); 8] = [
     (WAIT_STATUS, Track::Key, "wait_for_all_status"),
 ];
 
-/// Maximum number of attempts to read a consistent snapshot. An attempt fails if the configuration changes while it is being read.
+/// Maximum number of attempts to read a consistent snapshot. An attempt fails if the configuration
+/// changes while it is being read.
 const ATTEMPTS: u32 = 16;
 
 #[cfg(test)]

@@ -1,8 +1,9 @@
 //! The cmap thread, which is replaced during startup if corosync does not answer it.
 //!
-//! When a ring starts to form, corosync stops reading from existing cmap connections but still answers new ones. If an earlier daemon left
-//! the device registered, corosync is also waiting for our poll, so without a new connection the two would block each other until
-//! `sync_timeout`. [C: `cs_ipcs_check_for_flow_control` in `exec/ipc_glue.c`]
+//! When a ring starts to form, corosync stops reading from existing cmap connections but still
+//! answers new ones. If an earlier daemon left the device registered, corosync is also waiting for
+//! our poll, so without a new connection the two would block each other until `sync_timeout`. [C:
+//! `cs_ipcs_check_for_flow_control` in `exec/ipc_glue.c`]
 
 use super::cmap::CmapClient;
 use super::thread::ConnectionThread;
@@ -21,12 +22,13 @@ use tokio::time::timeout;
 #[derive(Debug)]
 pub(super) struct CmapThread {
     thread: ConnectionThread<CmapClient>,
-    /// Set when the thread is replaced, so that the old thread reports nothing if corosync eventually answers it.
+    /// Set when the thread is replaced, so that the old thread reports nothing if corosync
+    /// eventually answers it.
     is_replaced: Arc<AtomicBool>,
     /// Event sender to pass to a replacement thread.
     ///
-    /// This is set to `None` once the thread tracks configuration changes. The thread must not be replaced after that, because its replacement
-    /// would not track the changes.
+    /// This is set to `None` once the thread tracks configuration changes. The thread must not be
+    /// replaced after that, because its replacement would not track the changes.
     events: Option<UnboundedSender<Event>>,
     /// The configuration that the daemon has read last.
     known: Option<CmapSnapshot>,
@@ -54,7 +56,8 @@ impl CmapThread {
         Ok(snapshot)
     }
 
-    /// Returns the ids of the configured nodes in the last snapshot. A node is omitted if its id can only be found by resolving its host name.
+    /// Returns the ids of the configured nodes in the last snapshot. A node is omitted if its id
+    /// can only be found by resolving its host name.
     pub(super) fn nodes(&self) -> BTreeSet<NodeId> {
         let addresses = self.known.iter().flat_map(node_addresses);
         addresses.map(|(node, _)| node).collect()
@@ -80,8 +83,9 @@ impl CmapThread {
         drop(self.thread.submit(CmapClient::cancel_wait_for_all));
     }
 
-    /// Runs `job` on the cmap thread. If corosync does not reply in time, the job is retried on a new thread with a new connection. The last
-    /// attempt has no time limit, in case corosync is merely slow.
+    /// Runs `job` on the cmap thread. If corosync does not reply in time, the job is retried on a
+    /// new thread with a new connection. The last attempt has no time limit, in case corosync is
+    /// merely slow.
     async fn ask<R: Send + 'static>(
         &mut self,
         job: fn(&mut CmapClient) -> R,
@@ -109,9 +113,10 @@ impl CmapThread {
     }
 }
 
-/// Time after which a connection is considered blocked. corosync usually answers within milliseconds.
+/// Time after which a connection is considered blocked. corosync usually answers within
+/// milliseconds.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Maximum number of times that a blocked cmap thread is replaced. A few attempts are enough, because a new thread only blocks if the
-/// membership changes again.
+/// Maximum number of times that a blocked cmap thread is replaced. A few attempts are enough,
+/// because a new thread only blocks if the membership changes again.
 const REPLACEMENTS: u32 = 3;

@@ -8,7 +8,8 @@ use std::os::fd::BorrowedFd;
 use std::time::Duration;
 use tokio::sync::mpsc::UnboundedSender;
 
-/// Connection to corosync's process group service, owned by a dedicated thread. The vote does not depend on this connection.
+/// Connection to corosync's process group service, owned by a dedicated thread. The vote does not
+/// depend on this connection.
 #[derive(Debug)]
 pub(super) struct GroupClient {
     connection: Option<Cpg>,
@@ -55,18 +56,22 @@ impl GroupClient {
             .ok();
     }
 
-    /// Waits until corosync has finished synchronising the ring. This is detected by joining a process group, which corosync refuses during
-    /// synchronisation.
+    /// Waits until corosync has finished synchronising the ring. This is detected by joining a
+    /// process group, which corosync refuses during synchronisation.
     ///
-    /// Returns the connections that were used, for the caller to close later. Closing them here would take time in which the next ring could begin.
+    /// Returns the connections that were used, for the caller to close later. Closing them here
+    /// would take time in which the next ring could begin.
     pub(super) fn await_synchronisation(&mut self) -> Result<[Cpg; 2], ConnectFault> {
         let connection = self.connect_to(START_GROUP)?;
-        // corosync also accepts a join while the nodes negotiate a ring, whose synchronisation may begin at any moment.
-        // The notification of the join needs the token, so it arrives only after that negotiation.
+        // corosync also accepts a join while the nodes negotiate a ring, whose synchronisation may
+        // begin at any moment. The notification of the join needs the token, so it arrives only
+        // after that negotiation.
         let mut notification = [PollFd::from_borrowed_fd(connection.fd()?, PollFlags::IN)];
-        // The result does not matter, because the second join detects any synchronisation that has started in the meantime.
+        // The result does not matter, because the second join detects any synchronisation that has
+        // started in the meantime.
         let _ = poll(&mut notification, Some(&NOTIFICATION_WAIT));
-        // Use a new connection, because a request on the first one would make corosync spin until the synchronisation ends.
+        // Use a new connection, because a request on the first one would make corosync spin until
+        // the synchronisation ends.
         let second = self.until_accepted(|| {
             let mut second = Cpg::connect()?;
             match second.join(START_GROUP) {
@@ -85,7 +90,8 @@ impl GroupClient {
         })
     }
 
-    /// Sends an announcement to all group members. Failures are only logged, because the node repeats lost announcements.
+    /// Sends an announcement to all group members. Failures are only logged, because the node
+    /// repeats lost announcements.
     pub(super) fn send(&mut self, text: &[u8]) {
         let Some(mut connection) = self.connection.take() else {
             return;
@@ -96,7 +102,8 @@ impl GroupClient {
         self.connection = Some(connection);
     }
 
-    /// Retries `call` for as long as corosync is busy, for example during a membership change. Gives up when the daemon shuts down.
+    /// Retries `call` for as long as corosync is busy, for example during a membership change.
+    /// Gives up when the daemon shuts down.
     #[expect(clippy::disallowed_methods, reason = "this thread has no other work")]
     fn until_accepted<T>(
         &self,
@@ -115,8 +122,9 @@ impl GroupClient {
 
 /// Name of the group, as `corosync-cpgtool` shows it.
 const GROUP: &str = "corosync-qdevice";
-/// Process group that a starting daemon joins briefly to find out whether the ring has formed. [`GROUP`] cannot be used for this, because its
-/// members are expected to take part in the agreement on arbiters.
+/// Process group that a starting daemon joins briefly to find out whether the ring has formed.
+/// [`GROUP`] cannot be used for this, because its members are expected to take part in the
+/// agreement on arbiters.
 const START_GROUP: &str = "corosync-qdevice-start";
 const PAUSE: Duration = Duration::from_millis(200);
 const NOTIFICATION_WAIT: Timespec = Timespec {

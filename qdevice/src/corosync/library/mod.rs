@@ -1,7 +1,8 @@
 //! The corosync running on this machine.
 //!
-//! The connections to votequorum, cmap and the process group each have their own thread. cmap does not reply during a membership change, and
-//! the membership change waits for our vote. The vote must therefore never wait for cmap.
+//! The connections to votequorum, cmap and the process group each have their own thread. cmap does
+//! not reply during a membership change, and the membership change waits for our vote. The vote
+//! must therefore never wait for cmap.
 
 mod cmap;
 mod cmap_thread;
@@ -43,7 +44,8 @@ pub struct Library {
     repeated_cast: Option<JobResult<Result<(), CsError>>>,
     /// Last status text passed to [`Corosync::set_text`].
     ///
-    /// This starts as `None`, so that even an empty first text is sent to corosync and replaces any text left by the previous daemon.
+    /// This starts as `None`, so that even an empty first text is sent to corosync and replaces any
+    /// text left by the previous daemon.
     text: Option<String>,
 }
 
@@ -81,7 +83,8 @@ impl Library {
 
     /// Registers the device, waiting first if a ring may have just started to synchronise.
     ///
-    /// Registering at the start of a synchronisation can crash corosync on a peer that has never seen this node. See docs/design/upstream-defects.md.
+    /// Registering at the start of a synchronisation can crash corosync on a peer that has never
+    /// seen this node. See docs/design/upstream-defects.md.
     async fn register_between_rings(&self, name: CString) -> Result<(), CsError> {
         let register = |client: &mut VotequorumClient| client.register(name);
         let nodes = self.cmap.nodes();
@@ -89,7 +92,8 @@ impl Library {
         if self.votequorum.run(is_urgent).await?? {
             return self.votequorum.run(register).await?;
         }
-        // The vote must not depend on the process group, so the device is registered whatever this returns.
+        // The vote must not depend on the process group, so the device is registered whatever this
+        // returns.
         let synchronised = self.group.run(GroupClient::await_synchronisation);
         let connections = timeout(SYNCHRONISATION_WAIT, synchronised).await;
         let registered = self.votequorum.run(register).await;
@@ -98,10 +102,12 @@ impl Library {
         registered?
     }
 
-    /// Takes the result of a call that needs the device. If votequorum lacks the device, starts to register it and asks the caller to try again.
+    /// Takes the result of a call that needs the device. If votequorum lacks the device, starts to
+    /// register it and asks the caller to try again.
     ///
-    /// The registration can be lost during a membership change, when votequorum receives one of its own outdated `nodeinfo` messages. The C
-    /// qdevice exits in this case. [C: `message_handler_req_exec_votequorum_nodeinfo` in exec/votequorum.c]
+    /// The registration can be lost during a membership change, when votequorum receives one of its
+    /// own outdated `nodeinfo` messages. The C qdevice exits in this case. [C:
+    /// `message_handler_req_exec_votequorum_nodeinfo` in exec/votequorum.c]
     async fn keep_registered<T>(&mut self, result: Result<T, CsError>) -> Result<T, CsError> {
         if !self.registrar.is_pending() {
             match self.registrar.take_result().await {
@@ -148,7 +154,8 @@ impl Corosync for Library {
         retry(self.retries, register, |error| *error == CsError::TRY_AGAIN)
             .await
             .map_err(RegisterFault::Register)?;
-        // corosync also says "try again" while a ring forms, for example when this node has just started and is joining the others.
+        // corosync also says "try again" while a ring forms, for example when this node has just
+        // started and is joining the others.
         let track = async || {
             let tracked = self.votequorum.run(VotequorumClient::track).await;
             tracked.map_err(RegisterFault::Info)?
@@ -271,14 +278,17 @@ impl Corosync for Library {
 
 /// Maximum time to wait for a ring to finish synchronising before the device is registered.
 ///
-/// After this time, the synchronisation is past the phase in which a registration can crash corosync. Waiting longer could stall the ring
-/// for `sync_timeout`, because it is waiting for another node's device, and that device's arbiter may be waiting for this daemon.
+/// After this time, the synchronisation is past the phase in which a registration can crash
+/// corosync. Waiting longer could stall the ring for `sync_timeout`, because it is waiting for
+/// another node's device, and that device's arbiter may be waiting for this daemon.
 const SYNCHRONISATION_WAIT: Duration = Duration::from_secs(2);
 
-/// Maximum time that an exiting daemon waits for a registration. systemd kills the daemon after 90 s.
+/// Maximum time that an exiting daemon waits for a registration. systemd kills the daemon after
+/// 90 s.
 const LAST_REGISTRATION_WAIT: Duration = Duration::from_secs(60);
 
-/// How long a poll is retried while corosync is busy. After this time the poll fails, so that the node checks its leases before trying again.
+/// How long a poll is retried while corosync is busy. After this time the poll fails, so that the
+/// node checks its leases before trying again.
 const CAST_RETRY_TIME: Millis = Millis(50);
 const CAST_PAUSE: Duration = Duration::from_millis(10);
 

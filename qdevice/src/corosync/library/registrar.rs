@@ -1,8 +1,9 @@
 //! Registers the device of a running daemon again, on a thread and a connection of its own.
 //!
-//! Unlike its other calls, votequorum only answers a registration once the ring has delivered a message, which can take half a minute. The
-//! daemon must keep renewing its leases meanwhile. It must not exit either, because corosync would then reply to a connection that it has
-//! already freed. See "A registration outlives its connection" in docs/design/upstream-defects.md.
+//! Unlike its other calls, votequorum only answers a registration once the ring has delivered a
+//! message, which can take half a minute. The daemon must keep renewing its leases meanwhile. It
+//! must not exit either, because corosync would then reply to a connection that it has already
+//! freed. See "A registration outlives its connection" in docs/design/upstream-defects.md.
 
 use crate::corosync::CsError;
 use crate::corosync::ffi::{ConnectFault, NamelessDevice, Votequorum};
@@ -32,14 +33,16 @@ impl Registrar {
         self.last.as_ref().is_some_and(|last| !last.is_finished())
     }
 
-    /// Waits for the last registration, and returns its result. Returns `None` if there is no new result to wait for.
+    /// Waits for the last registration, and returns its result. Returns `None` if there is no new
+    /// result to wait for.
     pub(super) async fn take_result(&mut self) -> Option<Result<(), CsError>> {
         let result = self.last.take()?.await;
         Some(result.unwrap_or(Err(CsError::LIBRARY)))
     }
 }
 
-/// Registers the device on a new connection. The device stays registered after that connection is closed.
+/// Registers the device on a new connection. The device stays registered after that connection is
+/// closed.
 fn connect_and_register(name: &CStr) -> Result<(), CsError> {
     match Votequorum::connect() {
         Ok(mut connection) => register(&mut connection, name),
@@ -50,8 +53,9 @@ fn connect_and_register(name: &CStr) -> Result<(), CsError> {
 
 /// Registers the device, first removing a nameless device if votequorum has one.
 ///
-/// A registration during a membership change can leave a nameless device behind. Unless that device is removed, votequorum rejects every other
-/// device until corosync restarts. [C: `message_handler_req_exec_votequorum_qdevice_reg` in exec/votequorum.c]
+/// A registration during a membership change can leave a nameless device behind. Unless that device
+/// is removed, votequorum rejects every other device until corosync restarts. [C:
+/// `message_handler_req_exec_votequorum_qdevice_reg` in exec/votequorum.c]
 pub(super) fn register(connection: &mut Votequorum, name: &CStr) -> Result<(), CsError> {
     match connection.register(name) {
         Err(CsError::EXIST) if NamelessDevice::Unregister.send().is_ok() => {

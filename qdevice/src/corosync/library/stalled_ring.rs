@@ -1,20 +1,25 @@
-//! Decides when to unregister the device, so that a partly isolated node can notice that it has lost quorum.
+//! Decides when to unregister the device, so that a partly isolated node can notice that it has
+//! lost quorum.
 //!
-//! If a node reaches only some of its peers, each of its rings lasts only milliseconds. That is hardly ever long enough to wait for a poll,
-//! yet applications only learn of a lost quorum when a ring completes. Without a registered device, votequorum does not wait, so a ring has
-//! a chance to complete. See "A broken link stalls every ring" in docs/design/upstream-defects.md.
+//! If a node reaches only some of its peers, each of its rings lasts only milliseconds. That is
+//! hardly ever long enough to wait for a poll, yet applications only learn of a lost quorum when a
+//! ring completes. Without a registered device, votequorum does not wait, so a ring has a chance to
+//! complete. See "A broken link stalls every ring" in docs/design/upstream-defects.md.
 //!
-//! A node that still claims quorum only does this beside diskless SBD. Elsewhere it would prolong the wait of the other nodes, because an
-//! unregistered node confirms no NACK until it has lost quorum. After that loss, unregistering shortens their wait: each of their rings
-//! needs a new confirmation, which a registered node cannot give while votequorum rejects its polls.
+//! A node that still claims quorum only does this beside diskless SBD. Elsewhere it would prolong
+//! the wait of the other nodes, because an unregistered node confirms no NACK until it has lost
+//! quorum. After that loss, unregistering shortens their wait: each of their rings needs a new
+//! confirmation, which a registered node cannot give while votequorum rejects its polls.
 //!
-//! Unregistering has the same effect as a withdrawal, so this module can never cause a vote to be cast.
+//! Unregistering has the same effect as a withdrawal, so this module can never cause a vote to be
+//! cast.
 
 use crate::corosync::ffi::Info;
 use crate::corosync::{CsError, Event, Poll};
 use libqdevice::base::{Millis, Quorate, Time};
 
-/// Tracks whether corosync is completing its rings, based on its notifications and the results of polls.
+/// Tracks whether corosync is completing its rings, based on its notifications and the results of
+/// polls.
 #[derive(Debug, Default)]
 pub(super) struct RingProgress {
     /// Number of nodes in the last ring that votequorum has announced.
@@ -30,7 +35,8 @@ pub(super) struct RingProgress {
 enum Device {
     #[default]
     Registered,
-    /// A poll was rejected or withdrew the vote, and no ring has completed since. The value is the time of that poll.
+    /// A poll was rejected or withdrew the vote, and no ring has completed since. The value is the
+    /// time of that poll.
     DelayedSince(Time),
     /// corosync has started a second single-node ring without completing the first.
     Stalled,
@@ -79,7 +85,8 @@ impl RingProgress {
         false
     }
 
-    /// Returns whether to warn about stalled rings. After returning `true` once, this returns `false` until a ring completes.
+    /// Returns whether to warn about stalled rings. After returning `true` once, this returns
+    /// `false` until a ring completes.
     pub(super) const fn take_warning(&mut self) -> bool {
         !std::mem::replace(&mut self.has_warned, true)
     }
@@ -102,8 +109,8 @@ impl RingProgress {
         self.quorate == Quorate::Yes
     }
 
-    /// Decides how to perform a poll. If the device is unregistered, it is only registered again once the ring is complete. Registering earlier
-    /// can crash corosync on a peer.
+    /// Decides how to perform a poll. If the device is unregistered, it is only registered again
+    /// once the ring is complete. Registering earlier can crash corosync on a peer.
     pub(super) fn step_for(&self, poll: Poll) -> Step {
         let is_quorate = self.is_quorate();
         if !self.is_unregistered() {
@@ -111,7 +118,8 @@ impl RingProgress {
         } else if self.is_complete && (poll.vote || is_quorate || self.members > 1) {
             Step::RegisterFirst
         } else if poll.vote || is_quorate {
-            // Report a failure so that the node does not confirm a NACK while its applications still believe that it is quorate.
+            // Report a failure so that the node does not confirm a NACK while its applications
+            // still believe that it is quorate.
             Step::StayOut(Err(CsError::MESSAGE_ERROR))
         } else {
             Step::StayOut(Ok(()))
@@ -119,13 +127,15 @@ impl RingProgress {
     }
 }
 
-/// Whether the device can be unregistered without harm. That is the case if the node is alone, and would be inquorate even if votequorum
-/// accepted `poll`.
+/// Whether the device can be unregistered without harm. That is the case if the node is alone, and
+/// would be inquorate even if votequorum accepted `poll`.
 ///
-/// Always returns `false` with `wait_for_all`. If the node rejoined the cluster without its device, the new ring would complete without the
-/// device's vote, and `wait_for_all` would keep blocking quorum.
+/// Always returns `false` with `wait_for_all`. If the node rejoined the cluster without its device,
+/// the new ring would complete without the device's vote, and `wait_for_all` would keep blocking
+/// quorum.
 ///
-/// `info` is up to date even if votequorum has not announced the current ring, because votequorum updates its state at the start of every ring.
+/// `info` is up to date even if votequorum has not announced the current ring, because votequorum
+/// updates its state at the start of every ring.
 pub(super) fn may_unregister(info: &Info, poll: Poll) -> bool {
     let with_device = info.node_votes.saturating_add(info.qdevice_votes);
     let own_votes = |is_cast| {
@@ -140,7 +150,8 @@ pub(super) fn may_unregister(info: &Info, poll: Poll) -> bool {
         && info.flags & Info::WAIT_FOR_ALL == 0
 }
 
-/// Time after which an incomplete single-node ring is considered stalled. Such a ring normally completes within milliseconds of the poll.
+/// Time after which an incomplete single-node ring is considered stalled. Such a ring normally
+/// completes within milliseconds of the poll.
 const STALL_TIMEOUT: Millis = Millis(2_000);
 
 #[cfg(test)]

@@ -29,8 +29,8 @@ pub(super) struct VotequorumClient {
     text: String,
     /// Channel for sending events to the daemon.
     ///
-    /// The channel is unbounded, because a membership event must never be dropped. The queue stays short in practice, because the daemon
-    /// handles events faster than corosync produces them.
+    /// The channel is unbounded, because a membership event must never be dropped. The queue stays
+    /// short in practice, because the daemon handles events faster than corosync produces them.
     events: UnboundedSender<Event>,
 }
 
@@ -95,12 +95,14 @@ impl VotequorumClient {
         Ok(())
     }
 
-    /// Whether to register the device immediately, instead of waiting for the ring to finish synchronising. The synchronisation may itself be
-    /// waiting for a device, so a delay could make this node lose quorum.
+    /// Whether to register the device immediately, instead of waiting for the ring to finish
+    /// synchronising. The synchronisation may itself be waiting for a device, so a delay could make
+    /// this node lose quorum.
     ///
     /// Returns `true` in two cases:
     ///
-    /// - The device is already registered. Registering again is always safe, because it sends no message to other nodes.
+    /// - The device is already registered. Registering again is always safe, because it sends no
+    ///   message to other nodes.
     /// - This node has seen all other nodes, and a ring member has a device that is alive.
     pub(super) fn must_register_at_once(
         &mut self,
@@ -123,7 +125,8 @@ impl VotequorumClient {
         Ok(info.flags & Info::DEVICE_REGISTERED != 0)
     }
 
-    /// Registers the device, which takes as long as the ring lacks its token. Only a starting daemon may wait for that.
+    /// Registers the device, which takes as long as the ring lacks its token. Only a starting
+    /// daemon may wait for that.
     pub(super) fn register(&mut self, name: CString) -> Result<(), CsError> {
         register(self.connected()?, &name)?;
         self.name = name;
@@ -197,8 +200,8 @@ impl VotequorumClient {
 
     /// Reads the state of the quorum device on each of `nodes`.
     ///
-    /// Fails with [`CsError::NOT_EXIST`] if this node's device must be registered again. A [poll](Self::poll) normally detects that, but a
-    /// joining node does not poll.
+    /// Fails with [`CsError::NOT_EXIST`] if this node's device must be registered again. A
+    /// [poll](Self::poll) normally detects that, but a joining node does not poll.
     pub(super) fn devices(&mut self, nodes: &[NodeId]) -> Result<Devices, CsError> {
         if !self.progress.is_unregistered() && !self.is_registered()? {
             return Err(CsError::NOT_EXIST);
@@ -217,7 +220,8 @@ impl VotequorumClient {
         Ok(devices)
     }
 
-    /// Casts or withdraws the vote. If corosync [cannot complete its rings](super::stalled_ring), the device may be unregistered instead.
+    /// Casts or withdraws the vote. If corosync [cannot complete its rings](super::stalled_ring),
+    /// the device may be unregistered instead.
     ///
     /// Fails with [`CsError::NOT_EXIST`] if the device must be registered again.
     pub(super) fn poll(&mut self, poll: Poll) -> Result<(), CsError> {
@@ -238,7 +242,8 @@ impl VotequorumClient {
         }
     }
 
-    /// Handles stalled rings by unregistering the device, if that is harmless and helps the other nodes. Returns the poll result to report to the node.
+    /// Handles stalled rings by unregistering the device, if that is harmless and helps the other
+    /// nodes. Returns the poll result to report to the node.
     fn on_stall(&mut self, poll: Poll, result: Result<(), CsError>) -> Result<(), CsError> {
         let is_excluded = may_unregister(&self.connected()?.info(NodeId(0))?, poll);
         // After an accepted poll, a ring of several nodes may only be waiting for a dead daemon.
@@ -262,8 +267,8 @@ impl VotequorumClient {
         self.poll(poll)
     }
 
-    /// Sends a poll to votequorum. If "master wins" is enabled, the flag is set again before each poll, because a delayed votequorum message
-    /// can clear it.
+    /// Sends a poll to votequorum. If "master wins" is enabled, the flag is set again before each
+    /// poll, because a delayed votequorum message can clear it.
     fn send_poll(&mut self, poll: Poll) -> Result<(), CsError> {
         let name = self.name.clone();
         let master_wins = self.master_wins;
@@ -278,12 +283,15 @@ impl VotequorumClient {
         Ok(())
     }
 
-    /// Makes corosync send a harmless message, so that a new ring completes immediately after our poll.
+    /// Makes corosync send a harmless message, so that a new ring completes immediately after our
+    /// poll.
     ///
-    /// votequorum only notices the poll when the token moves, and an idle ring does not pass the token on until there is a message to send.
-    /// After a one-way network fault, each ring would otherwise be abandoned before its token moved.
+    /// votequorum only notices the poll when the token moves, and an idle ring does not pass the
+    /// token on until there is a message to send. After a one-way network fault, each ring would
+    /// otherwise be abandoned before its token moved.
     ///
-    /// The message renames the device to its current name. docs/design/upstream-defects.md explains this choice.
+    /// The message renames the device to its current name. docs/design/upstream-defects.md explains
+    /// this choice.
     fn wake_token(&mut self) {
         let name = self.name.clone();
         if let Err(error) = self.connected().and_then(|it| it.rename(&name, &name)) {
@@ -296,7 +304,8 @@ impl VotequorumClient {
         self.attach_text();
     }
 
-    /// Sends the device's status text to votequorum. This must be repeated after each registration, because unregistering discards the text.
+    /// Sends the device's status text to votequorum. This must be repeated after each registration,
+    /// because unregistering discards the text.
     pub(super) fn attach_text(&mut self) {
         let text = self.text.clone();
         if let Err(error) = self.connected().and_then(|it| it.set_text(&text)) {

@@ -1,6 +1,7 @@
 //! Decoding of message bodies.
 //!
-//! Most cases use an echo request: the server repeats a valid body and replies with error 9 to an invalid one.
+//! Most cases use an echo request: the server repeats a valid body and replies with error 9 to an
+//! invalid one.
 
 use crate::case::Case;
 use crate::script::{Peer, Script, frame, option, preinit_reply, raw_frame, raw_option, seq};

@@ -181,7 +181,8 @@ impl AcceptedState {
         }
     }
 
-    /// Updates the state after the reply to a message. Returns the event that the message caused in its cluster.
+    /// Updates the state after the reply to a message. Returns the event that the message caused in
+    /// its cluster.
     pub fn answered(
         &mut self,
         slot: &Slot,

@@ -1,4 +1,5 @@
-//! Votes that the simulator's model of the C server gives with lms and 2nodelms. The real C server must give the same.
+//! Votes that the simulator's model of the C server gives with lms and 2nodelms. The real C server
+//! must give the same.
 
 use super::accepted_state::{ClusterEvent, Member, Tie, Trigger};
 use super::votes::Vote;
@@ -100,7 +101,8 @@ impl CVotes {
     }
 }
 
-/// Returns the message with which a node has caused an event. `None` if no vote depends on its content.
+/// Returns the message with which a node has caused an event. `None` if no vote depends on its
+/// content.
 fn message_of(trigger: Trigger, member: &Member) -> Option<Message> {
     let nodes = NodeList::of_ids(member.membership.iter().copied());
     let heuristics = match member.heuristics {

@@ -170,7 +170,8 @@ impl ExpectedVotes {
             .members(cluster)
             .into_iter()
             .filter(|(_, member)| notified.is_some_and(|notified| notified.contains(&member.node)))
-            // A node ignores votes for its old ring after the server rejected the report of a new one.
+            // A node ignores votes for its old ring after the server rejected the report of a new
+            // one.
             .filter(|(slot, member)| state.is_up_to_date(slot, member))
             .filter(|(slot, member)| {
                 let holds = votes.get(slot).copied().unwrap_or(Vote::Nothing);

@@ -52,9 +52,11 @@ pub(super) enum Quirk {
     /// Nothing is decided while the nodes have different lists of configured nodes. [Q66 in
     /// tests/differences.md]
     DifferentLists,
-    /// Connections or the tie-breaker take the vote from the partition that serves. [V13 in tests/differences.md]
+    /// Connections or the tie-breaker take the vote from the partition that serves. [V13 in
+    /// tests/differences.md]
     RanksAnew,
-    /// A partition wins although other nodes may be quorate by another list. [V4 in tests/differences.md]
+    /// A partition wins although other nodes may be quorate by another list. [V4 in
+    /// tests/differences.md]
     ForgetsLists,
 }
 
@@ -143,7 +145,8 @@ impl ClusterState {
         best
     }
 
-    /// Whether a node's partition is a majority, or has the tie-breaker's node while that decides every tie.
+    /// Whether a node's partition is a majority, or has the tie-breaker's node while that decides
+    /// every tie.
     fn may_displace(&self, one: &Member, quirks: &[Quirk]) -> bool {
         let is_preferred = preferred(one).is_some_and(|node| one.membership.contains(&node));
         share(one, quirks) == Ordering::Greater || is_preferred && !self.keeps_active(quirks)

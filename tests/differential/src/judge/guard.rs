@@ -80,7 +80,8 @@ fn leads_to_q2(state: &AcceptedState, slot: &Slot, frame: &Frame) -> bool {
         return true;
     };
     let Some(member) = &connection.member else {
-        // Node 0 cannot send a configuration, so the servers could not be compared after it disconnects.
+        // Node 0 cannot send a configuration, so the servers could not be compared after it
+        // disconnects.
         return frame.kind == msg::INIT && frame.number(opt::NODE_ID) == Some(0);
     };
     let same_words = |option| frame.value(option) == member.admission.value(option);

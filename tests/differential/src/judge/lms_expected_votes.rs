@@ -7,7 +7,8 @@ use crate::trace::Slot;
 use crate::trace::numbers::algo;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Rows of `tests/differences.md` with the rules of lms and 2nodelms. The model of the C server has them all.
+/// Rows of `tests/differences.md` with the rules of lms and 2nodelms. The model of the C server has
+/// them all.
 pub(super) const OTHER_RULES: &str = "Q24, Q25, Q26, Q27, Q28, Q29, Q30, Q31, Q32, Q33, V4";
 
 /// Correct votes and votes of the C server, for all lms and 2nodelms clusters.

@@ -65,8 +65,8 @@ pub fn convert(exchange: &Exchange<'_>, events: &mut [Event]) -> Vec<&'static st
     used
 }
 
-/// Converts the reply to an empty message of unknown type. The C server sends "no error", our server sends the error
-/// "unsupported message". [Q8 in tests/differences.md]
+/// Converts the reply to an empty message of unknown type. The C server sends "no error", our
+/// server sends the error "unsupported message". [Q8 in tests/differences.md]
 fn empty_unknown_types_are_unsupported(_: &Exchange<'_>, events: &mut [Event]) {
     let no_error = Frame::new(msg::SERVER_ERROR, [(opt::ERROR_CODE, vec![0, 0])]);
     for one in events {
@@ -79,8 +79,8 @@ fn empty_unknown_types_are_unsupported(_: &Exchange<'_>, events: &mut [Event]) {
     }
 }
 
-/// Converts the reply to a cluster name with control characters. The C server accepts the name, our server sends a
-/// decoding error. [Q37 in tests/differences.md]
+/// Converts the reply to a cluster name with control characters. The C server accepts the name, our
+/// server sends a decoding error. [Q37 in tests/differences.md]
 fn names_with_control_characters_are_refused(exchange: &Exchange<'_>, events: &mut [Event]) {
     let [frame] = exchange.sent else { return };
     let forges_lines = |name: &[u8]| name.iter().any(u8::is_ascii_control);

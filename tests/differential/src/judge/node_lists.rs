@@ -1,5 +1,5 @@
-//! Independent implementation of the rule that a partition gets no vote beside nodes that may be quorate by another list.
-//! [V4 in tests/differences.md]
+//! Independent implementation of the rule that a partition gets no vote beside nodes that may be
+//! quorate by another list. [V4 in tests/differences.md]
 
 use super::accepted_state::Member;
 use std::collections::{BTreeMap, BTreeSet};
@@ -64,7 +64,8 @@ impl NodeLists {
     }
 }
 
-/// Whether a majority of a list may use that list outside a ring, while the ring has another list of the same cluster.
+/// Whether a majority of a list may use that list outside a ring, while the ring has another list
+/// of the same cluster.
 fn may_be_quorate_beside(list: &Nodes, ring: &Nodes, members: &[Member]) -> bool {
     let has_other_list =
         |member: &Member| !member.config.is_empty() && set(&member.config) != *list;

@@ -1,4 +1,5 @@
-//! Independent implementation of the rule that the partition that serves keeps the vote. [V13 in tests/differences.md]
+//! Independent implementation of the rule that the partition that serves keeps the vote. [V13 in
+//! tests/differences.md]
 
 use super::accepted_state::Member;
 use super::node_lists::set;
@@ -14,7 +15,8 @@ pub(super) struct Serving<'a> {
 impl<'a> Serving<'a> {
     /// Returns a node of the winning partition.
     ///
-    /// `best_of` applies the algorithm to some of the `candidates`. A node stands for its partition.
+    /// `best_of` applies the algorithm to some of the `candidates`. A node stands for its
+    /// partition.
     pub(super) fn winner(
         self,
         candidates: &[&'a Member],
@@ -53,7 +55,8 @@ impl<'a> Serving<'a> {
         )
     }
 
-    /// Returns the average result of the heuristics in a node's partition. Disconnected nodes have the result `assumed`.
+    /// Returns the average result of the heuristics in a node's partition. Disconnected nodes have
+    /// the result `assumed`.
     fn average(self, node: &Member, assumed: f64) -> f64 {
         let ids = set(&node.membership);
         let (mut sum, mut count) = (0.0, 0.0);

@@ -48,7 +48,8 @@ pub fn apply_votes(
     }
 }
 
-/// Returns two nodes that have ACK although their memberships share no node. `None` if there are none.
+/// Returns two nodes that have ACK although their memberships share no node. `None` if there are
+/// none.
 #[must_use]
 pub fn split_brain(
     state: &AcceptedState,

@@ -69,7 +69,8 @@ impl ScenarioGenerator {
         vec![self.send(&slot, |seq| traffic::options(seq, heartbeat, kap))]
     }
 
-    /// Opens a second connection for a node, possibly with a conflicting tie-breaker, algorithm or heartbeat.
+    /// Opens a second connection for a node, possibly with a conflicting tie-breaker, algorithm or
+    /// heartbeat.
     pub(super) fn second_connection(
         &mut self,
         random: &mut Random,

@@ -22,8 +22,8 @@ impl ScenarioRun<'_> {
 
     /// Compares the messages of both servers.
     ///
-    /// Does not fail if only the votes differ. They are compared again after the nodes have confirmed
-    /// them.
+    /// Does not fail if only the votes differ. They are compared again after the nodes have
+    /// confirmed them.
     pub(super) fn compare(
         &mut self,
         slot: &Slot,

@@ -28,14 +28,15 @@ pub(super) struct ScenarioRun<'a> {
     pub(super) decision_of_vote: BTreeMap<(Slot, u32), u64>,
     /// Clusters in which a node confirmed a vote of an earlier decision.
     ///
-    /// The C server applies this confirmation to the current decision. [Q19 in tests/differences.md]
+    /// The C server applies this confirmation to the current decision. [Q19 in
+    /// tests/differences.md]
     pub(super) late_confirmations: BTreeSet<Vec<u8>>,
     /// Votes that differed between the servers since the last check, as text for each cluster.
     pub(super) differing_votes: BTreeMap<Vec<u8>, String>,
     /// Known differences that can make the final votes of the servers differ, for each cluster.
     pub(super) lasting_differences: BTreeMap<Vec<u8>, BTreeSet<&'static str>>,
-    /// Whether the servers have sent different votes in this scenario. If so, the votes in the status
-    /// output can differ too.
+    /// Whether the servers have sent different votes in this scenario. If so, the votes in the
+    /// status output can differ too.
     pub(super) votes_differed: bool,
     pub(super) statistics: Statistics,
 }

@@ -156,7 +156,8 @@ impl ScenarioRun<'_> {
                     .copied()
                     .unwrap_or(Vote::Nothing)
             });
-            // A node ignores votes for its old ring after the servers rejected the report of a new one.
+            // A node ignores votes for its old ring after the servers rejected the report of a new
+            // one.
             votes[0] == votes[1] || !self.state.is_up_to_date(slot, member)
         })
     }

@@ -82,7 +82,8 @@ impl ScenarioRun<'_> {
 
     /// Records that a node confirms a vote of an earlier decision.
     ///
-    /// The C server applies this confirmation to the current decision. [Q19 in tests/differences.md]
+    /// The C server applies this confirmation to the current decision. [Q19 in
+    /// tests/differences.md]
     pub(super) fn detect_late_confirmation(&mut self, slot: &Slot, seq: u32) {
         let Some(member) = self.state.member(slot) else {
             return;

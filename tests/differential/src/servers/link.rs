@@ -127,8 +127,8 @@ impl Connection {
                 return Ok(events);
             }
             if !events.is_empty() {
-                // The C server uses Nagle's algorithm: it delays a small message until the last one is
-                // acknowledged. The kernel resets quickack, so it is set after every message.
+                // The C server uses Nagle's algorithm: it delays a small message until the last one
+                // is acknowledged. The kernel resets quickack, so it is set after every message.
                 let _ = sockopt::set_tcp_quickack(&self.stream, true);
             }
             self.fill()?;

@@ -5,8 +5,8 @@ use std::str::FromStr;
 /// Message on the wire, valid or not.
 ///
 /// The text format is the name of the type and the options in order:
-/// `node-list seq=7 list=membership ring=1.8 sees=1 sees=2`. Unknown types and options appear as numbers, with
-/// values in hexadecimal: `type77`, `opt40=00ff`.
+/// `node-list seq=7 list=membership ring=1.8 sees=1 sees=2`. Unknown types and options appear as
+/// numbers, with values in hexadecimal: `type77`, `opt40=00ff`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Frame {
     /// Message type.
@@ -90,7 +90,8 @@ impl Frame {
         bytes
     }
 
-    /// Returns the value of an option. If the option is repeated, the last value counts, as in both servers.
+    /// Returns the value of an option. If the option is repeated, the last value counts, as in both
+    /// servers.
     #[must_use]
     pub fn value(&self, option: u16) -> Option<&[u8]> {
         self.values(option).last()

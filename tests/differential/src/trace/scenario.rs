@@ -50,7 +50,8 @@ impl ServerConfig {
         }
     }
 
-    /// Returns the maximum size of a reply in bytes. The server disconnects if a reply would be longer.
+    /// Returns the maximum size of a reply in bytes. The server disconnects if a reply would be
+    /// longer.
     #[must_use]
     pub const fn send_limit(self) -> usize {
         match self {

@@ -75,7 +75,8 @@ impl Step {
         }
     }
 
-    /// Returns the connection that the step uses. `None` if the step does not belong to a single connection.
+    /// Returns the connection that the step uses. `None` if the step does not belong to a single
+    /// connection.
     #[must_use]
     pub const fn slot(&self) -> Option<&Slot> {
         match self {

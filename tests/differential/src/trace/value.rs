@@ -121,8 +121,8 @@ fn position(names: &[&str], text: &str) -> Option<u8> {
     u8::try_from(index).ok()
 }
 
-/// Formats a node list entry. Returns `None` unless its options are in the order of the C client: id, data centre,
-/// state.
+/// Formats a node list entry. Returns `None` unless its options are in the order of the C client:
+/// id, data centre, state.
 fn show_member(bytes: &[u8]) -> Option<String> {
     let mut rest = bytes;
     let id = nested(&mut rest, 9, 4)?;

@@ -1,7 +1,7 @@
 //! Names of messages and options in the text format.
 //!
-//! These tables are independent of the codec of our programs. A tester that used this codec could not detect errors in
-//! it. [C: msg.h, tlv.h]
+//! These tables are independent of the codec of our programs. A tester that used this codec could
+//! not detect errors in it. [C: msg.h, tlv.h]
 
 /// Names of the message types, indexed by number.
 pub(super) const MESSAGES: [&str; 18] = [

@@ -34,7 +34,8 @@ fn main() -> ExitCode {
     }
 }
 
-/// Returns the votequorum of the tool. A test may pass its state in the variable `VOTEQUORUM`, as JSON.
+/// Returns the votequorum of the tool. A test may pass its state in the variable `VOTEQUORUM`, as
+/// JSON.
 fn votequorum() -> Votequorum {
     if std::env::var_os("VOTEQUORUM").is_none() {
         return Votequorum::Absent;

@@ -8,8 +8,8 @@ use votequorum::{Conf, Notification, Refusal, Votequorum, ring};
 
 /// The cluster as one fake node sees it. Each node has one vote, and so does the device.
 ///
-/// Fake nodes do not talk to each other. So each has its own copy of the others, in which no device runs.
-/// Time stands still: the device never times out.
+/// Fake nodes do not talk to each other. So each has its own copy of the others, in which no device
+/// runs. Time stands still: the device never times out.
 #[derive(Debug)]
 pub(super) struct Cluster {
     id: u32,

@@ -48,7 +48,8 @@ impl Testbed {
         loop {
             let length = match ready.recv(&mut word) {
                 Ok(length) => length,
-                // With a timeout, any signal interrupts the call, such as the SIGCHLD of another test.
+                // With a timeout, any signal interrupts the call, such as the SIGCHLD of another
+                // test.
                 Err(error) if error.kind() == ErrorKind::Interrupted => continue,
                 Err(error) => {
                     return Err(anyhow!(

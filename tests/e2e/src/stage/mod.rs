@@ -1,4 +1,5 @@
-//! Starts an arbiter and nodes on the loopback interface. Dropping a [`Testbed`] stops all processes.
+//! Starts an arbiter and nodes on the loopback interface. Dropping a [`Testbed`] stops all
+//! processes.
 
 mod arbiter;
 mod place;
@@ -91,7 +92,8 @@ impl Testbed {
         self.sender.clone()
     }
 
-    /// Starts node `id` of a cluster that consists of `nodes`. `extra` contains additional options of `fake-node`.
+    /// Starts node `id` of a cluster that consists of `nodes`. `extra` contains additional options
+    /// of `fake-node`.
     pub fn start_node(&mut self, id: u32, nodes: &[u32], extra: &[&str]) -> Result<()> {
         let dir = self.node_dir(id);
         fs::create_dir_all(&dir)?;
@@ -135,7 +137,8 @@ impl Testbed {
         Ok(())
     }
 
-    /// Sends a cluster event to a node's corosync, in the format of [`ClusterEvent`](crate::fake::ClusterEvent).
+    /// Sends a cluster event to a node's corosync, in the format of
+    /// [`ClusterEvent`](crate::fake::ClusterEvent).
     pub fn send_event(&mut self, node: u32, line: &str) -> Result<()> {
         Ok(writeln!(self.node_mut(node)?.cluster_events, "{line}")?)
     }

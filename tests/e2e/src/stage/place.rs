@@ -4,7 +4,8 @@ use std::path::{Path, PathBuf};
 use tempfile::TempDir;
 use test_support::servers::{free_address, write_clean_state};
 
-/// Temporary directory and unused network address of a testbed. Dropping the value removes the directory.
+/// Temporary directory and unused network address of a testbed. Dropping the value removes the
+/// directory.
 #[derive(Debug)]
 pub(super) struct Place {
     dir: TempDir,

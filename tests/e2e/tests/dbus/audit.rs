@@ -166,7 +166,8 @@ impl Described {
 
 type Checked = Result<(), String>;
 
-/// Compares the type of a value or a message body with its description. A call need not name the interface.
+/// Compares the type of a value or a message body with its description. A call need not name the
+/// interface.
 fn check_type(
     described: &BTreeMap<String, String>,
     interface: &Value,

@@ -13,7 +13,8 @@ pub(crate) fn start(command: &mut Command) -> Process {
     Process::start(command.stdin(Stdio::null())).unwrap()
 }
 
-/// The bus. Dropping it fails the test if a daemon has sent anything that differs from its introspection data.
+/// The bus. Dropping it fails the test if a daemon has sent anything that differs from its
+/// introspection data.
 pub(crate) struct AuditedBus {
     pub(crate) audit: Audit,
     pub(crate) daemon: Process,

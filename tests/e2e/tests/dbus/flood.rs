@@ -89,7 +89,8 @@ fn flooded(testbed: &mut Testbed, seq: &mut u64) -> f64 {
 
 /// Separates and reconnects the nodes repeatedly.
 ///
-/// Returns the median time from a new ring until node 1 casts its vote for that ring, in milliseconds.
+/// Returns the median time from a new ring until node 1 casts its vote for that ring, in
+/// milliseconds.
 fn rounds(testbed: &mut Testbed, seq: &mut u64, continues: impl Fn(u32) -> bool) -> f64 {
     let mut times = Vec::new();
     for round in 0.. {

@@ -34,7 +34,8 @@ pub(crate) fn check_properties(name: &str, path: &str) {
     }
 }
 
-/// Checks that this object only names the objects below it. Otherwise the answer could be too long for the bus.
+/// Checks that this object only names the objects below it. Otherwise the answer could be too long
+/// for the bus.
 pub(crate) fn check_children(name: &str, path: &str, child: &str) {
     let text = introspect(name, path);
     assert!(

@@ -74,7 +74,8 @@ fn partition_signals_have_order_and_reason() {
                 && reasons.iter().any(|reason| signal.arguments[5] == *reason)
         }
     };
-    // The server decides again after later reports. Its reason then is "active" instead of "tie-breaker".
+    // The server decides again after later reports. Its reason then is "active" instead of
+    // "tie-breaker".
     let won = vote(1, "ack", "[1,8]", &["tie-breaker", "active"]);
     let lost = vote(2, "nack", "[2,8]", &["tie-breaker"]);
     let seen = server.until("the vote of node 1", |seen| seen.iter().any(&won));

@@ -1,8 +1,10 @@
-//! Takes pictures of the Cockpit pages in their main states. docs/reference/cockpit.md shows some of them.
+//! Takes pictures of the Cockpit pages in their main states. docs/reference/cockpit.md shows some
+//! of them.
 //!
 //! `COCKPIT_PICTURES=/FOLDER cargo test -p e2e --test dbus pictures -- --nocapture`
 //!
-//! `COCKPIT_CLUSTERS` is the number of clusters in the last picture. The time until the page shows them is printed.
+//! `COCKPIT_CLUSTERS` is the number of clusters in the last picture. The time until the page shows
+//! them is printed.
 
 use crate::browser::Browser;
 use crate::bus::{has_owner, start, start_bus, wait_for};
@@ -222,7 +224,8 @@ fn of_a_node() {
     save(&mut browser, "blocked", LOW);
 }
 
-/// Runs the real tool for node 1, whose partition has these members. The page, which does not run as root, gets its answers.
+/// Runs the real tool for node 1, whose partition has these members. The page, which does not run
+/// as root, gets its answers.
 fn record_answers(testbed: &Testbed, members: &[u32]) {
     let status: Value = serde_json::from_str(&testbed.ask(1, "json status").unwrap()).unwrap();
     let (host, port) = (

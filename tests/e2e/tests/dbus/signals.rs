@@ -1,4 +1,5 @@
-//! Sends every described signal, also those that a daemon sends only on rare occasions. The bus checks them.
+//! Sends every described signal, also those that a daemon sends only on rare occasions. The bus
+//! checks them.
 
 use crate::bus::{has_owner, start_bus, wait_for};
 use crate::inside::is_inside;

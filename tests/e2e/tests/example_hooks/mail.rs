@@ -1,4 +1,5 @@
-//! The mail hook. `tests/packages/mail.sh` tries it with real mail servers, and in the sandbox of the arbiter.
+//! The mail hook. `tests/packages/mail.sh` tries it with real mail servers, and in the sandbox of
+//! the arbiter.
 
 use openssl::base64::decode_block;
 use std::fs;
@@ -9,7 +10,8 @@ use std::thread;
 use test_support::refusing::RefusingPort;
 use test_support::script;
 
-/// A host named `arbiter`. Its directory replaces `/etc`, `/proc`, `/var` and the programs that would reach the real mail server or log.
+/// A host named `arbiter`. Its directory replaces `/etc`, `/proc`, `/var` and the programs that
+/// would reach the real mail server or log.
 struct Host {
     directory: tempfile::TempDir,
     /// The summary of the event, and the start of its text.
@@ -87,7 +89,8 @@ impl Host {
         )
     }
 
-    /// Sends an alarm from the sandbox to a server that has these replies. Returns the exit status, and what the server has received.
+    /// Sends an alarm from the sandbox to a server that has these replies. Returns the exit status,
+    /// and what the server has received.
     fn run_with_server(&self, replies: &'static str) -> (i32, String) {
         self.write("proc/self/status", "NoNewPrivs: 1");
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();

@@ -23,7 +23,8 @@ impl TestPrograms {
         Self(folder)
     }
 
-    /// Runs an example hook for an event. Returns the logged call, or an empty string if there was none.
+    /// Runs an example hook for an event. Returns the logged call, or an empty string if there was
+    /// none.
     fn run_hook(&self, example: &str, event: &str, new: &str) -> String {
         let log = self.0.path().join("said");
         // The file does not exist before the first call.

@@ -1,4 +1,5 @@
-//! Leads clusters into trouble. Checks that all outputs of a node name the same cause and fix, and that the fix works.
+//! Leads clusters into trouble. Checks that all outputs of a node name the same cause and fix, and
+//! that the fix works.
 
 use super::monitoring::check;
 use super::{ALL, json, tool};
@@ -387,7 +388,8 @@ impl Cluster {
         }
         let summary = json(&self.tool(id, &["status", "--json"]).0);
         assert_eq!(summary["quorate"], is_quorate, "{summary}");
-        // The nodes of this test have no certificates, and that is the worst finding of a healthy one.
+        // The nodes of this test have no certificates, and that is the worst finding of a healthy
+        // one.
         let code = if is_well { "tls-off" } else { state };
         assert_eq!(summary["findings"][0]["code"], code, "{summary}");
         let metrics = output("--metrics");

@@ -4,7 +4,8 @@ use super::{json, node, our_testbed, server, testbed, tool};
 use e2e::stage::{LEFT, Signal, TOGETHER, Testbed, upstream_arbiter};
 use serde_json::Value;
 
-/// Checks every JSON report against the schema. Returns the cluster list and the status of the first node.
+/// Checks every JSON report against the schema. Returns the cluster list and the status of the
+/// first node.
 fn all_reports(testbed: &Testbed, nodes: &[u32]) -> (Value, Value) {
     json(&server(testbed, &["-s", "--json"]));
     let list = json(&server(testbed, &["-l", "--json"]));

@@ -2,7 +2,8 @@
 
 use crate::test::{Stage, Test};
 
-/// Checks of CI that are not Rust tests. They run beside the scenarios, so they have a low priority.
+/// Checks of CI that are not Rust tests. They run beside the scenarios, so they have a low
+/// priority.
 const CI: &[(&str, &str)] = &[
     ("gates", r#"nice "$BUILT/xtask" gates"#),
     (
@@ -47,12 +48,14 @@ const SOURCE: &[(&str, &str)] = &[
         "certificates",
         "cargo xtask test --test programs -- --ignored all_databases_of_certutil",
     ),
-    // The limits on the time of a vote only hold on an idle machine, so CI runs this test without them.
+    // The limits on the time of a vote only hold on an idle machine, so CI runs this test without
+    // them.
     (
         "joining-nodes",
         "BENCHMARK=1 cargo xtask test --test programs joining_nodes_do_not_delay_votes",
     ),
-    // The Cockpit pages in all their states and with many clusters, and votes while D-Bus clients do not read.
+    // The Cockpit pages in all their states and with many clusters, and votes while D-Bus clients
+    // do not read.
     (
         "dbus",
         r#"mkdir -p target/pictures
@@ -67,7 +70,8 @@ const COMPARE: &[(&str, &str)] = &[
         "latest-release",
         r#"JOBS=9 RESULTS="$TEST_LOGS/compared" tests/released/compare.sh "$(tests/released/latest.sh)" "$PROGRAMS""#,
     ),
-    // Outages of 1 to 15 s under Pacemaker. One that looks worse than with C gets up to ten runs on each side, all of which count.
+    // Outages of 1 to 15 s under Pacemaker. One that looks worse than with C gets up to ten runs on
+    // each side, all of which count.
     (
         "outages",
         r#""$BUILT/real-cluster" outages --repeat 1 --programs "$PROGRAMS" --keep "$TEST_LOGS""#,
@@ -99,9 +103,11 @@ const SEARCH: &[(&str, &str)] = &[
     ("sim-statements", "cargo run --profile campaign -p sim -- --from $SEED --worlds 500 --statements"),
     // Random calls after which the guards of node and arbiter allow split brain.
     ("guards", "GUARD_FROM=$SEED GUARD_WALKS=5000 cargo test --profile campaign -p model --test guards walk"),
-    // Harmful orders and interruptions of `join`, `arbiters set` and `remove`, wrong verdicts, and fixes that fail.
+    // Harmful orders and interruptions of `join`, `arbiters set` and `remove`, wrong verdicts, and
+    // fixes that fail.
     ("planner", "PLANNER_FROM=$SEED cargo xtask test --lib -- commands_reach verdict_holds"),
-    // Histories of faults and planned work in which an alarm is missing, a mail is false, or there are too many.
+    // Histories of faults and planned work in which an alarm is missing, a mail is false, or there
+    // are too many.
     ("alarms", "HEALTH_SEEDS=$SEED..$(($SEED + 500)) cargo xtask test --lib -- health::tests::histories"),
     // Another version may create other mutants than those in tests/mutants/survivors.txt.
     ("mutants", "cargo mutants --version || cargo install --locked cargo-mutants@27.1.0
@@ -110,7 +116,8 @@ const SEARCH: &[(&str, &str)] = &[
         cargo fuzz --version || cargo install --locked cargo-fuzz
         fuzz/all.sh 20"),
     ("differential", r#"COROSYNC_QNETD="$PROGRAMS/corosync-qnetd" "$BUILT/differential" --algorithm all --seeds $SEED..$(($SEED + 200))"#),
-    // Certificate programs that are killed at random moments. A failure depends on timing, so it has no seed.
+    // Certificate programs that are killed at random moments. A failure depends on timing, so it
+    // has no seed.
     ("kills", "CERTUTIL_KILLS=5 cargo xtask test --test programs killed"),
     // Steps after which real corosync differs from our model of votequorum.
     ("votequorum", r#""$BUILT/real-cluster" votequorum --seed $SEED --sequences 100 --keep "$TEST_LOGS""#),

@@ -1,7 +1,8 @@
-//! Scenarios, package trials, campaigns and searches as named tests. `cargo xtask test --all` and `cargo xtask nightly` run them with cargo-nextest.
+//! Scenarios, package trials, campaigns and searches as named tests. `cargo xtask test --all` and
+//! `cargo xtask nightly` run them with cargo-nextest.
 //!
-//! They take hours and most need root, so they are ignored unless you ask for them. Their time limits and concurrency are in
-//! `.config/nextest.toml`.
+//! They take hours and most need root, so they are ignored unless you ask for them. Their time
+//! limits and concurrency are in `.config/nextest.toml`.
 
 mod campaigns;
 mod scenarios;

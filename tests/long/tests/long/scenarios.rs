@@ -27,7 +27,8 @@ pub(crate) fn all(arguments: &Arguments) -> Vec<Test> {
             {
                 continue;
             }
-            // In the other suites, a scenario that leaves itself out is a mistake, and its test fails.
+            // In the other suites, a scenario that leaves itself out is a mistake, and its test
+            // fails.
             if suite != Suite::Mixed || scenario.applies_to(&programs, pairing) {
                 tests.push(test);
             }

@@ -12,7 +12,8 @@ use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::Duration;
 use test_support::{servers, skip};
 
-/// Variables with which a command would test less, or other programs. Only the command itself may set them.
+/// Variables with which a command would test less, or other programs. Only the command itself may
+/// set them.
 const NARROWING: [&str; 9] = [
     "TRIALS",
     "CASES",
@@ -25,7 +26,8 @@ const NARROWING: [&str; 9] = [
     "GUARD_INSERTIONS",
 ];
 
-/// Time for each of the two steps of [`clean_up`]. The grace period in `nextest.toml` must cover both.
+/// Time for each of the two steps of [`clean_up`]. The grace period in `nextest.toml` must cover
+/// both.
 const CLEAN_UP: Duration = Duration::from_secs(40);
 
 /// First part of a test's name. `xtask/src/nightly.rs` lists the stages too.
@@ -57,10 +59,12 @@ pub(crate) fn root() -> &'static Path {
 }
 
 impl Test {
-    /// Creates a test from a command for `sh -e`, which runs in the top directory and can use these variables:
+    /// Creates a test from a command for `sh -e`, which runs in the top directory and can use these
+    /// variables:
     ///
     /// - `$BUILT`: the directory with the results of `cargo xtask build`.
-    /// - `$PROGRAMS`: the directory with the programs to test, which is `$SHIPPED/release` if `SHIPPED` is set, or else `$BUILT`.
+    /// - `$PROGRAMS`: the directory with the programs to test, which is `$SHIPPED/release` if
+    ///   `SHIPPED` is set, or else `$BUILT`.
     /// - `$TEST_LOGS`: a new directory for logs.
     /// - `$SEED`: a new random number in each round of a search.
     pub(crate) fn new(stage: Stage, name: &str, command: &str) -> Self {
@@ -179,10 +183,11 @@ fn wait(mut child: Child, mark: &Path) -> Result<ExitStatus> {
     }
 }
 
-/// Ends all processes of a command after a time limit or Ctrl-C, both of which signal the whole process group.
+/// Ends all processes of a command after a time limit or Ctrl-C, both of which signal the whole
+/// process group.
 ///
-/// The command first gets time to save its logs and stop its machines. If it has to be killed, the watchdogs of `sysboot.sh`
-/// stop them instead, so those get time too.
+/// The command first gets time to save its logs and stop its machines. If it has to be killed, the
+/// watchdogs of `sysboot.sh` stop them instead, so those get time too.
 #[expect(
     clippy::disallowed_methods,
     reason = "no event reports the exit of processes that are not our children"

@@ -11,7 +11,8 @@ pub(crate) fn all() -> Result<Vec<Test>> {
             "harmless",
             r#"exec tests/packages/harmless.sh "$BUILT""#,
         ),
-        // Its trials form one test, because each uses the machines and packages of the previous ones.
+        // Its trials form one test, because each uses the machines and packages of the previous
+        // ones.
         Test::new(
             Stage::Clone,
             "build-and-install",

@@ -1,7 +1,7 @@
 //! Cache of the states of single daemons, and of the transitions between them.
 //!
-//! The states of a cluster are combinations of far fewer states of its daemons. A daemon is deterministic, so the real code
-//! needs to run only once for each of its states and inputs.
+//! The states of a cluster are combinations of far fewer states of its daemons. A daemon is
+//! deterministic, so the real code needs to run only once for each of its states and inputs.
 
 use super::arbiter::Set;
 use super::daemon::{Daemon, Network};

@@ -10,7 +10,8 @@ use std::cell::RefCell;
 /// A step of the cluster. Nodes are numbered from 0.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Step {
-    /// A node receives the latest announcement of another one. Earlier ones that it has not received are lost.
+    /// A node receives the latest announcement of another one. Earlier ones that it has not
+    /// received are lost.
     Hear {
         node: u8,
         sender: u8,
@@ -26,7 +27,8 @@ pub(super) enum Step {
     Reconfigure(u8),
     /// A daemon is killed and restarts. A write in progress is lost.
     Crash(u8),
-    /// A daemon is killed after its write has reached the disk, but before it has announced the result.
+    /// A daemon is killed after its write has reached the disk, but before it has announced the
+    /// result.
     CrashAfterWrite(u8),
     /// A split separates a node from the other two.
     Split(u8),
@@ -64,7 +66,8 @@ impl System for Cluster {
     type State = State;
     type Step = Step;
 
-    /// Returns the state in which the nodes have agreed on the first list, and have taken the fixed first steps.
+    /// Returns the state in which the nodes have agreed on the first list, and have taken the fixed
+    /// first steps.
     fn first(&self) -> State {
         let (list, network) = (self.bounds.lists[0], Network::default());
         let mut state = State {
@@ -113,7 +116,8 @@ impl System for Cluster {
         Ok(next)
     }
 
-    /// Checks that the change is complete: every node has stored its configured arbiters, and casts their vote.
+    /// Checks that the change is complete: every node has stored its configured arbiters, and casts
+    /// their vote.
     fn check_end(&self, state: &State) -> Result<(), String> {
         let cache = self.cache.borrow();
         for node in 0..NODES {
@@ -165,8 +169,8 @@ impl Cluster {
 
     /// Checks that two nodes cannot get the vote from disjoint sets of arbiters.
     ///
-    /// Lost arbiters are included, because they could return. The exception is a takeover of which only one of the nodes
-    /// knows: the administrator must then keep them off.
+    /// Lost arbiters are included, because they could return. The exception is a takeover of which
+    /// only one of the nodes knows: the administrator must then keep them off.
     fn check_majorities(&self, state: &State, first: u8, second: u8) -> Result<(), String> {
         let cache = self.cache.borrow();
         let (one, other) = (&cache[state.daemon(first)], &cache[state.daemon(second)]);

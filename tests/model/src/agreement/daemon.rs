@@ -201,7 +201,8 @@ impl Daemon {
         self.perform(actions);
     }
 
-    /// Performs actions, then handles the replies of the arbiters and the expired timers until none is left.
+    /// Performs actions, then handles the replies of the arbiters and the expired timers until none
+    /// is left.
     fn perform(&mut self, mut actions: Vec<(usize, Action)>) {
         let mut replies = VecDeque::new();
         loop {

@@ -1,4 +1,5 @@
-//! The messages between a node and a server. They keep their order, and wait until a step delivers them.
+//! The messages between a node and a server. They keep their order, and wait until a step delivers
+//! them.
 
 use libqdevice::base::{Millis, NodeList, Quorate, RingId, Vote};
 use libqdevice::client::Action;

@@ -1,7 +1,8 @@
 //! The guards of node and server, driven by a policy that may make any call at any time.
 //!
-//! The policy invents no event, passes on every event of corosync at once, and settles the node's guard after every event and
-//! at its deadlines. Only votequorum decides who is quorate. [`Exception`] lists all overlaps that the checks allow.
+//! The policy invents no event, passes on every event of corosync at once, and settles the node's
+//! guard after every event and at its deadlines. Only votequorum decides who is quorate.
+//! [`Exception`] lists all overlaps that the checks allow.
 //!
 //! ```text
 //! walk    chooses steps at random, and shortens a sequence that breaks a rule
@@ -14,8 +15,9 @@
 //! step    the size of a cluster, and what can happen in it
 //! ```
 //!
-//! The model leaves out clock drift, a refused heartbeat, a vote that a daemon leaves to the next one, a forced vote, changes of
-//! the arbiters, and the C programs. It does not check how long a ring without a token stays quorate after its vote has ended.
+//! The model leaves out clock drift, a refused heartbeat, a vote that a daemon leaves to the next
+//! one, a forced vote, changes of the arbiters, and the C programs. It does not check how long a
+//! ring without a token stays quorate after its vote has ended.
 
 mod link;
 mod node;

@@ -28,11 +28,13 @@ pub(super) struct Node {
     pub(super) claims_quorum: bool,
     /// Whether the last accepted poll was in favour, and has not timed out.
     is_vote_cast: bool,
-    /// Whether votequorum has accepted no poll since the daemon was killed, or since it was too busy for one.
+    /// Whether votequorum has accepted no poll since the daemon was killed, or since it was too
+    /// busy for one.
     pub(super) is_unattended: bool,
     /// Whether a message of the daemon to its own ring waits for the token.
     has_sent_probe: bool,
-    /// For each server, whether it has sent its last ACK soon after a crash, and for a ring that had already ended.
+    /// For each server, whether it has sent its last ACK soon after a crash, and for a ring that
+    /// had already ended.
     pub(super) has_stale_grant: Vec<bool>,
 }
 
@@ -41,7 +43,8 @@ struct Daemon {
     guard: Guard,
     /// Shared between states, because few steps change it.
     local: Rc<Local>,
-    /// For each server, whether the node has confirmed a NACK for an earlier report since the last ACK.
+    /// For each server, whether the node has confirmed a NACK for an earlier report since the last
+    /// ACK.
     has_confirmed_old_nack: Vec<bool>,
 }
 
@@ -170,7 +173,8 @@ impl Node {
         self.settle(now, None);
     }
 
-    /// Delivers the message of the daemon to its own ring. Call this only while a formed ring has its token.
+    /// Delivers the message of the daemon to its own ring. Call this only while a formed ring has
+    /// its token.
     pub(super) fn deliver_probe(&mut self) {
         if let (true, Some(daemon)) = (std::mem::take(&mut self.has_sent_probe), &mut self.daemon) {
             daemon.guard.on_probe_delivered();
@@ -317,7 +321,8 @@ impl Node {
         self.settle(now, permit);
     }
 
-    /// Ends a call of the guard, and performs its permits. `earlier` is one that the call has already returned.
+    /// Ends a call of the guard, and performs its permits. `earlier` is one that the call has
+    /// already returned.
     pub(super) fn settle(&mut self, now: Time, earlier: Option<Permit>) {
         let Some(Daemon { guard, local, .. }) = &mut self.daemon else {
             return;
@@ -351,7 +356,8 @@ impl Node {
 
 /// Questions of the oracle and the walk.
 impl Node {
-    /// Whether a running daemon casts the vote in a ring that has formed, even if that ring has lost its token since.
+    /// Whether a running daemon casts the vote in a ring that has formed, even if that ring has
+    /// lost its token since.
     pub(super) fn casts_vote(&self) -> bool {
         self.is_vote_cast && !self.is_unattended && !self.votequorum.is_syncing()
     }
@@ -366,12 +372,14 @@ impl Node {
         self.has_majority(|daemon, server| daemon.guard.grant(server).waits())
     }
 
-    /// Whether the guard holds grants of a majority of the servers, for this ring or an earlier one.
+    /// Whether the guard holds grants of a majority of the servers, for this ring or an earlier
+    /// one.
     pub(super) fn holds_grants(&self) -> bool {
         self.has_majority(|daemon, server| daemon.guard.grant(server).is_held())
     }
 
-    /// Whether that is so even without the servers that have got the confirmation of a NACK for an earlier report.
+    /// Whether that is so even without the servers that have got the confirmation of a NACK for an
+    /// earlier report.
     pub(super) fn holds_unconfirmed_grants(&self) -> bool {
         self.has_majority(|daemon, server| {
             daemon.guard.grant(server).is_held() && !daemon.has_confirmed_old_nack[server]

@@ -4,27 +4,34 @@ use super::node::Node;
 use libqdevice::base::RingId;
 use std::collections::BTreeSet;
 
-/// An overlap that the guards cannot prevent. Names in backticks are those of docs/design/split-brain.md.
+/// An overlap that the guards cannot prevent. Names in backticks are those of
+/// docs/design/split-brain.md.
 ///
 /// Only the first lets two partitions serve. The others let a forming node claim its old quorum.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Exception {
-    /// `uncorrected-vote`: an old message of corosync has restored a vote, and the daemon is dead or corosync is busy.
+    /// `uncorrected-vote`: an old message of corosync has restored a vote, and the daemon is dead
+    /// or corosync is busy.
     UncorrectedVote,
-    /// `dead-daemon`: votequorum has accepted no poll since the daemon was killed, or since corosync was busy.
+    /// `dead-daemon`: votequorum has accepted no poll since the daemon was killed, or since
+    /// corosync was busy.
     DeadDaemon,
     /// `late-notification`: the node casts no vote, but its ring waits for another member.
     LateNotification,
-    /// `late-notification`: a member has left the ring while it forms, so no poll can end the claim.
+    /// `late-notification`: a member has left the ring while it forms, so no poll can end the
+    /// claim.
     LostToken,
     /// `majority-without-arbiter`: the serving partition needs no vote. Only policy makes it wait.
     MajorityWithoutVote,
-    /// The node waits for servers whose grant it does not hold. Only the policy of a server asks such a node.
+    /// The node waits for servers whose grant it does not hold. Only the policy of a server asks
+    /// such a node.
     WaitWithoutGrant,
-    /// The node has confirmed a NACK for its previous ring at once. Only the policy of a server asks it again.
+    /// The node has confirmed a NACK for its previous ring at once. Only the policy of a server
+    /// asks it again.
     OldNack,
-    /// A crashed server has granted the vote for a ring that had ended, while a former member serves with a grant from before
-    /// the crash. The node takes that ACK as a promise, and waits in its next ring.
+    /// A crashed server has granted the vote for a ring that had ended, while a former member
+    /// serves with a grant from before the crash. The node takes that ACK as a promise, and waits
+    /// in its next ring.
     StaleGrantAfterCrash,
 }
 
@@ -49,7 +56,8 @@ pub(super) fn needs_vote(node: &Node) -> bool {
     info.is_some_and(|info| votequorum.members().len() < info.quorum as usize)
 }
 
-/// Checks that at most one partition serves or is quorate by the vote, and that no forming node outside it claims a quorum.
+/// Checks that at most one partition serves or is quorate by the vote, and that no forming node
+/// outside it claims a quorum.
 ///
 /// Adds the exceptions that this state needs to `used`.
 pub(super) fn check(nodes: &[Node], used: &mut BTreeSet<Exception>) -> Result<(), String> {

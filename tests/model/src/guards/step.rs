@@ -43,7 +43,8 @@ impl Voting {
 /// One event or call. A step that is impossible in a state does nothing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Step {
-    /// These nodes, one bit each, enter a new ring. The other members of their old rings stay there without a token.
+    /// These nodes, one bit each, enter a new ring. The other members of their old rings stay there
+    /// without a token.
     Form(u8),
     /// Milliseconds pass.
     Wait(u32),
@@ -94,7 +95,8 @@ pub enum LinkStep {
     Nack,
     /// The server answers the last report, and wants this vote in the reply.
     Reply(Vote),
-    /// Ends the connection at the server. The node does not notice, and may still receive what was sent.
+    /// Ends the connection at the server. The node does not notice, and may still receive what was
+    /// sent.
     Drop(ConnectionEnd),
 }
 
@@ -110,7 +112,8 @@ pub enum Call {
     Goodbye,
     /// Announces the end of the process, which need not follow.
     AnnounceEnd,
-    /// Ends the connection at the node. The server does not notice, and may still receive what was sent.
+    /// Ends the connection at the node. The server does not notice, and may still receive what was
+    /// sent.
     Close,
 }
 

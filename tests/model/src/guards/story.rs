@@ -1,7 +1,7 @@
 //! An exhaustive search around a handover between two nodes.
 //!
-//! A handover takes more steps than a search through all sequences can reach. So the search follows a story, and inserts every
-//! sequence of a few steps, at any places.
+//! A handover takes more steps than a search through all sequences can reach. So the search follows
+//! a story, and inserts every sequence of a few steps, at any places.
 
 use super::step::{Call, LinkStep, NodeStep, ServerStep, Setup, Step};
 use super::world::World;
@@ -48,7 +48,8 @@ impl Story {
         Self::new(setup, &[lose, early, renew(3_000)], insertions)
     }
 
-    /// Creates a story with `wait_for_all`, in which the second node serves before the first one notices the split.
+    /// Creates a story with `wait_for_all`, in which the second node serves before the first one
+    /// notices the split.
     ///
     /// The first node reconnects, and waits for a decision.
     pub fn with_late_node(setup: Setup, insertions: usize) -> Self {
@@ -59,7 +60,8 @@ impl Story {
         Self::with_regained_vote(setup, takes_over, insertions)
     }
 
-    /// Creates the same story with servers that crash, and then give the first node the vote for its old ring.
+    /// Creates the same story with servers that crash, and then give the first node the vote for
+    /// its old ring.
     pub fn with_late_node_and_crash(setup: Setup, insertions: usize) -> Self {
         let crash = (0..setup.servers).map(|server| Step::Server(server, ServerStep::Crash));
         let takes_over = vec![
@@ -70,8 +72,8 @@ impl Story {
         Self::with_regained_vote(setup, takes_over, insertions)
     }
 
-    /// After the scenes in `takes_over`, the first node gets the vote for as long as a proof needs, and loses the servers. So the
-    /// second node regains the vote, and ends its wait for all nodes.
+    /// After the scenes in `takes_over`, the first node gets the vote for as long as a proof needs,
+    /// and loses the servers. So the second node regains the vote, and ends its wait for all nodes.
     fn with_regained_vote(setup: Setup, takes_over: Vec<Vec<Step>>, insertions: usize) -> Self {
         let mut scenes = vec![
             [

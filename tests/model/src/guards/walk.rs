@@ -1,4 +1,5 @@
-//! A random walk. Single steps alone hardly ever give a vote, so it also plays parts of the usual dialogues.
+//! A random walk. Single steps alone hardly ever give a vote, so it also plays parts of the usual
+//! dialogues.
 
 use super::oracle::Exception;
 use super::step::{Call, LinkStep, NodeStep, ServerStep, Setup, Step, Voting, node_id};
@@ -29,7 +30,8 @@ pub struct Tally {
 ///
 /// # Errors
 ///
-/// A walk has broken a rule. The text has its seed, and those of its steps that are necessary for that.
+/// A walk has broken a rule. The text has its seed, and those of its steps that are necessary for
+/// that.
 pub fn walk(setup: Setup, seeds: Range<u64>) -> Result<Tally, String> {
     let first = World::new(setup);
     let all_steps = setup.steps();
@@ -66,7 +68,8 @@ struct Walker<'a> {
     setup: Setup,
     all_steps: &'a [Step],
     random: SplitMix64,
-    /// Percentage of the steps in a dialogue that follow a random step, and of those that are left out.
+    /// Percentage of the steps in a dialogue that follow a random step, and of those that are left
+    /// out.
     noise: usize,
     world: World,
     taken: Vec<Step>,
@@ -156,7 +159,8 @@ impl Walker<'_> {
         Ok(())
     }
 
-    /// Lets most servers try to give the vote to the ring of a node. They ask the other nodes, or do not.
+    /// Lets most servers try to give the vote to the ring of a node. They ask the other nodes, or
+    /// do not.
     fn hand_over(&mut self, winner: usize) -> Result<(), String> {
         let members = self.world.nodes[winner].votequorum.members();
         let (inside, outside): (Vec<usize>, Vec<usize>) =

@@ -35,7 +35,8 @@ impl World {
         world
     }
 
-    /// Takes a step, and checks the rules at every time that it passes. Adds the exceptions that they need to `used`.
+    /// Takes a step, and checks the rules at every time that it passes. Adds the exceptions that
+    /// they need to `used`.
     pub(super) fn apply(
         &mut self,
         step: Step,

@@ -29,10 +29,12 @@ impl Cluster {
         self.filter("-A", left, right)
     }
 
-    /// Drops the packets from the hosts of `senders` to those of `receivers`, but not those in the other direction.
+    /// Drops the packets from the hosts of `senders` to those of `receivers`, but not those in the
+    /// other direction.
     pub fn cut_one_way(&self, senders: &[Place], receivers: &[Place]) -> Result<Moment> {
         if self.conf.transport == Transport::Udpu {
-            // `consensus` is 1.2 times `token`, and the other ring announces itself within another 0.2 times.
+            // `consensus` is 1.2 times `token`, and the other ring announces itself within another
+            // 0.2 times.
             self.votes.set_short_rings(self.conf.token * 14 / 10);
         }
         self.filter_one_way("-A", senders, receivers)

@@ -57,7 +57,8 @@ impl Device {
         self.ask(NEXT_STEP)
     }
 
-    /// As [`Self::show`], but without cmap. That blocks if a membership change begins during the request.
+    /// As [`Self::show`], but without cmap. That blocks if a membership change begins during the
+    /// request.
     pub(super) fn peek(&mut self) -> Result<Reply> {
         self.ask(PEEK)
     }
@@ -73,7 +74,8 @@ impl Device {
 
     fn ask(&mut self, line: &str) -> Result<Reply> {
         writeln!(self.child.stdin.as_mut().context("no pipe")?, "{line}")?;
-        // This waits until a descriptor is readable. Each line has one reply, so the buffer is empty.
+        // This waits until a descriptor is readable. Each line has one reply, so the buffer is
+        // empty.
         let has_replied = process::wait_for_exit(self.replies.get_ref(), SHORT_TIMEOUT);
         ensure!(has_replied, "the device does not reply to {line}");
         let mut reply = String::new();

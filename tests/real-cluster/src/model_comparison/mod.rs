@@ -1,7 +1,7 @@
 //! Compares the model of votequorum, which simulator and model checker use, with real corosync.
 //!
-//! A seed determines the settings and the steps of a sequence. After each step, the real nodes must show what the
-//! model allows.
+//! A seed determines the settings and the steps of a sequence. After each step, the real nodes must
+//! show what the model allows.
 
 pub mod device;
 mod sequence;
@@ -99,7 +99,8 @@ impl Verdict {
 }
 
 impl Campaign {
-    /// Runs all sequences and prints their results. Returns whether none differs or fails, and most were not disturbed.
+    /// Runs all sequences and prints their results. Returns whether none differs or fails, and most
+    /// were not disturbed.
     ///
     /// # Panics
     ///

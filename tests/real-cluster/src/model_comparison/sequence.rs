@@ -81,7 +81,8 @@ impl Nodes {
         Ok(())
     }
 
-    /// Takes a step and waits until it has settled. Returns the time at which it took effect, and what the nodes show.
+    /// Takes a step and waits until it has settled. Returns the time at which it took effect, and
+    /// what the nodes show.
     pub(super) fn take(&mut self, step: &Step, model: &Comparison) -> Result<(u64, Observation)> {
         let before = self.ask_all(Device::begin_step)?;
         let regrouped = self.act(step)?;
@@ -204,7 +205,8 @@ impl Nodes {
         Ok(())
     }
 
-    /// Connects the nodes of each partition only with one another. The lowest id numbers a partition.
+    /// Connects the nodes of each partition only with one another. The lowest id numbers a
+    /// partition.
     fn regroup(&mut self, partitions: &[&[u32]]) -> Result<()> {
         let mut places = Vec::new();
         for partition in partitions {
@@ -218,7 +220,8 @@ impl Nodes {
         self.network.set_partitions(&places)
     }
 
-    /// Waits until the nodes show the same for a while, and longer if the model does not allow what they show.
+    /// Waits until the nodes show the same for a while, and longer if the model does not allow what
+    /// they show.
     fn settle(&mut self, step: &Step, allowed: &[Observation]) -> Result<Replies> {
         let mut replies = self.ask_all(Device::show)?;
         if matches!(step, Step::Edit(..)) {
@@ -263,7 +266,8 @@ fn observation(replies: &Replies) -> Observation {
     lines.collect()
 }
 
-/// Returns the text of corosync.conf. votequorum does not depend on the transport, and udpu is the cheapest.
+/// Returns the text of corosync.conf. votequorum does not depend on the transport, and udpu is the
+/// cheapest.
 fn file_of(conf: &Conf) -> Result<String, fmt::Error> {
     let mut text = format!(
         "totem {{\n version: 2\n cluster_name: test\n transport: udpu\n token: {TOKEN}\n token_coefficient: 0\n}}\n\

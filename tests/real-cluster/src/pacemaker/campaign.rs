@@ -1,4 +1,5 @@
-//! Campaign that compares how often outages stop the service, with our programs and with the C programs.
+//! Campaign that compares how often outages stop the service, with our programs and with the C
+//! programs.
 
 use super::outage::{Effect, Fault, Outage};
 use super::record::Run;
@@ -111,7 +112,8 @@ const HEARTBEAT: Duration = Duration::from_secs(8);
 const DECISIVE_RUNS: usize = 10;
 
 impl Campaign {
-    /// Runs all outages and prints a table. Returns false if a run failed or we are clearly worse than C.
+    /// Runs all outages and prints a table. Returns false if a run failed or we are clearly worse
+    /// than C.
     pub fn run(&self, programs: &Programs) -> Result<bool> {
         let folder = RunFolder::new()?;
         let (queue, starts) = (Mutex::new(self.cases()), Mutex::new(()));
@@ -162,7 +164,8 @@ impl Campaign {
         Ok(print_table(&effects) && failed == 0)
     }
 
-    /// Returns the runs. Each round has every case once, so an interrupted campaign covers them evenly.
+    /// Returns the runs. Each round has every case once, so an interrupted campaign covers them
+    /// evenly.
     fn cases(&self) -> Vec<Case> {
         let mut cases = Vec::new();
         for &fault in &self.faults {
@@ -221,7 +224,8 @@ impl Campaign {
     }
 }
 
-/// Returns three more runs on both sides for each case that may be worse only by chance. The earlier runs still count.
+/// Returns three more runs on both sides for each case that may be worse only by chance. The
+/// earlier runs still count.
 fn further_runs(effects: &BTreeMap<Case, Vec<Effect>>) -> Vec<Case> {
     effects
         .iter()
@@ -242,8 +246,8 @@ fn options(side: Side, settings: &[String]) -> Vec<&str> {
     settings.flat_map(|setting| ["-S", setting]).collect()
 }
 
-/// Prints a line for each case. Returns false if one is clearly worse than with the C programs, or if our survivor of a
-/// reboot has lost its quorum.
+/// Prints a line for each case. Returns false if one is clearly worse than with the C programs, or
+/// if our survivor of a reboot has lost its quorum.
 fn print_table(effects: &BTreeMap<Case, Vec<Effect>>) -> bool {
     println!(
         "{:<32} runs stopped active-fenced passive-fenced      lost-quorum  seconds without service, and without quorum: median (worst)",
@@ -310,7 +314,8 @@ fn harms(effects: &[Effect]) -> [usize; 3] {
     ]
 }
 
-/// Whether the share of runs that stop the service or fence a node exceeds C's by half of all runs or more.
+/// Whether the share of runs that stop the service or fence a node exceeds C's by half of all runs
+/// or more.
 ///
 /// With ten runs each, chance causes such a difference in at most 2 of 100 cases.
 fn is_clearly_worse(ours: &[Effect], control: &[Effect]) -> bool {

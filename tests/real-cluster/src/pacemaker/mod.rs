@@ -1,7 +1,9 @@
-//! Real Pacemaker with fencing on top of a test cluster. Judges a failure by the service, as its users do.
+//! Real Pacemaker with fencing on top of a test cluster. Judges a failure by the service, as its
+//! users do.
 //!
-//! The fence agent can only ask the test to end the processes of another test host. Pacemaker cannot reboot the real
-//! machine: it lacks the capability, and sysrq and watchdog devices are hidden.
+//! The fence agent can only ask the test to end the processes of another test host. Pacemaker
+//! cannot reboot the real machine: it lacks the capability, and sysrq and watchdog devices are
+//! hidden.
 
 pub mod campaign;
 pub mod outage;

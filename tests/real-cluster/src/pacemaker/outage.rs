@@ -20,7 +20,8 @@ pub enum Fault {
     Active,
     /// The other node loses the network.
     Passive,
-    /// The other node dies. The way to the arbiter stalls around the moment at which corosync forms the new ring.
+    /// The other node dies. The way to the arbiter stalls around the moment at which corosync forms
+    /// the new ring.
     Stall,
     /// The other node is off. The machine of the arbiter crashes and returns.
     Arbiter,
@@ -50,13 +51,15 @@ pub struct Outage<'a> {
 pub struct Effect {
     /// Time without service; `None` if it never stopped.
     pub down: Option<Duration>,
-    /// Time for which the active node, or the survivor of a reboot, was without quorum; `None` if it never lost it.
+    /// Time for which the active node, or the survivor of a reboot, was without quorum; `None` if
+    /// it never lost it.
     pub inquorate: Option<Duration>,
     /// Whether the active node was fenced.
     pub active_fenced: bool,
     /// Whether the passive node was fenced while it ran.
     pub passive_fenced: bool,
-    /// Time by which the outage may have been longer or shorter than planned, because this machine was busy.
+    /// Time by which the outage may have been longer or shorter than planned, because this machine
+    /// was busy.
     pub error: Duration,
 }
 
@@ -193,15 +196,18 @@ impl Outage<'_> {
     }
 }
 
-/// Whether the C programs alone have not recovered in time. That counts as a stopped service instead of a failed run.
+/// Whether the C programs alone have not recovered in time. That counts as a stopped service
+/// instead of a failed run.
 fn is_stuck_control(pairing: Pairing, error: &anyhow::Error) -> bool {
     let kind = error.downcast_ref().map(io::Error::kind);
     pairing == Pairing::CONTROL && kind == Some(ErrorKind::TimedOut)
 }
 
-/// Runs `work` with the highest priority, so that the start of other clusters does not change the length of an outage.
+/// Runs `work` with the highest priority, so that the start of other clusters does not change the
+/// length of an outage.
 ///
-/// The priority is that of this thread. Programs that it starts inherit it, so `work` must not start a daemon.
+/// The priority is that of this thread. Programs that it starts inherit it, so `work` must not
+/// start a daemon.
 fn urgently<T>(work: impl FnOnce() -> Result<T>) -> Result<T> {
     let usual = getpriority_process(None)?;
     // A container may forbid it. More runs are then repeated.

@@ -94,7 +94,8 @@ impl Point {
             text,
             r#"<circle cx="{dot:.0}" cy="{middle:.0}" r="6" fill="{color}"/>"#
         )?;
-        // The label stands at the end of the vertical bar: above for C and below for us, so that close points stay apart.
+        // The label stands at the end of the vertical bar: above for C and below for us, so that
+        // close points stay apart.
         let line = if self.is_c { top - 24.0 } else { bottom + 17.0 };
         writeln!(
             text,

@@ -1,4 +1,5 @@
-# Prepares the namespaces of a test host for Pacemaker. Arguments: host name, shared directory, test program.
+# Prepares the namespaces of a test host for Pacemaker. Arguments: host name, shared directory, test
+# program.
 set -eu
 hostname "$1"
 

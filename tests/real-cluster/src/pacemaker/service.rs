@@ -16,7 +16,8 @@ use std::time::Duration;
 /// Time limit for Pacemaker to start or to recover the service, also on a busy machine.
 const RECOVERY_TIMEOUT: Duration = Duration::from_secs(180);
 
-/// Arguments of `setpriv` that run a program without the right to reboot, with Pacemaker's log beside corosync's.
+/// Arguments of `setpriv` that run a program without the right to reboot, with Pacemaker's log
+/// beside corosync's.
 pub(super) const CONFINED: [&str; 7] = [
     "--bounding-set",
     "-sys_boot",
@@ -57,7 +58,8 @@ impl Resource {
         }
     }
 
-    /// Returns Pacemaker's configuration. It starts sooner than usual, and does not slow down on a busy machine.
+    /// Returns Pacemaker's configuration. It starts sooner than usual, and does not slow down on a
+    /// busy machine.
     fn cib(self) -> String {
         let (node, stop_takes) = (self.node, self.stop_takes.as_secs());
         format!(
@@ -225,7 +227,8 @@ impl<'a> Service<'a> {
         Ok(())
     }
 
-    /// Waits until the running nodes have been one quorate partition with the service for the time `stable`.
+    /// Waits until the running nodes have been one quorate partition with the service for the time
+    /// `stable`.
     pub fn settle(&mut self, stable: Duration) -> Result<()> {
         let mut since = Moment::now();
         self.until("one partition that runs the service", |service| {

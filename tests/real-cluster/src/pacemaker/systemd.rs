@@ -1,4 +1,5 @@
-//! A real service manager on one node, which starts and stops its daemons in the order of their units.
+//! A real service manager on one node, which starts and stops its daemons in the order of their
+//! units.
 
 use super::service::CONFINED;
 use crate::clock::Moment;

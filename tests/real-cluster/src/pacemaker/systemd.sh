@@ -1,5 +1,5 @@
-# Runs the units of a node in a real service manager. Arguments: control group, unit of corosync-qdevice, its program,
-# then the command that confines the manager.
+# Runs the units of a node in a real service manager. Arguments: control group, unit of
+# corosync-qdevice, its program, then the command that confines the manager.
 #
 # It is a user's manager with only these units, so it changes nothing on the real machine.
 set -eu

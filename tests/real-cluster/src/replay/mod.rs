@@ -16,12 +16,14 @@ use libqdevice::base::TlsSupport;
 use sim::{FaultKind, Flaw, Plan, World, judge};
 use std::time::Duration;
 
-/// Time that the real nodes need at least for a new ring, in milliseconds. A shorter token gets lost on a busy machine.
+/// Time that the real nodes need at least for a new ring, in milliseconds. A shorter token gets
+/// lost on a busy machine.
 const SHORTEST_TOKEN: u64 = 2_200;
 /// Number of simulations with other random delays, one of which real corosync must match.
 const VARIANTS: u64 = 50;
-/// Time by which a process may wake up too late in every second simulation, in milliseconds. It then skips the last poll
-/// that its lease allows. With `wait_for_all`, that can decide which nodes wait afterwards.
+/// Time by which a process may wake up too late in every second simulation, in milliseconds. It
+/// then skips the last poll that its lease allows. With `wait_for_all`, that can decide which nodes
+/// wait afterwards.
 const LAG: u64 = 20;
 
 /// What has happened in a world.
@@ -33,7 +35,8 @@ pub struct Verdict {
     pub quorate: Vec<u32>,
 }
 
-/// Returns the plan without what the real nodes cannot do: delays, clocks, suspends, resets and certificates.
+/// Returns the plan without what the real nodes cannot do: delays, clocks, suspends, resets and
+/// certificates.
 ///
 /// Fails if the plan has a finding that depends on these.
 pub fn playable(plan: &Plan) -> Result<Plan> {
@@ -101,7 +104,8 @@ fn is_playable(kind: &FaultKind) -> bool {
     )
 }
 
-/// Returns the verdicts that the simulator finds for a plan. They depend on the moments of heartbeats and polls.
+/// Returns the verdicts that the simulator finds for a plan. They depend on the moments of
+/// heartbeats and polls.
 pub fn simulated(plan: &Plan) -> impl Iterator<Item = Verdict> {
     let verdict = move |variant: u64| {
         let plan = Plan {

@@ -37,7 +37,8 @@ pub(super) fn play(cluster: &mut Cluster, plan: &Plan) -> Result<Present> {
     for (_, step, number) in steps {
         stage.take(step, number)?;
     }
-    // A daemon that registers while the nodes first meet can abort corosync, which the simulator does not model.
+    // A daemon that registers while the nodes first meet can abort corosync, which the simulator
+    // does not model.
     if !stage.is_installed.contains(&false) && has_calm_start(plan) {
         stage.form_first_rings()?;
     }
@@ -50,7 +51,8 @@ pub(super) fn play(cluster: &mut Cluster, plan: &Plan) -> Result<Present> {
     Ok(stage.cluster.votes().present())
 }
 
-/// Returns whether the only faults before [`START_TIME`] are network faults that last throughout that time.
+/// Returns whether the only faults before [`START_TIME`] are network faults that last throughout
+/// that time.
 fn has_calm_start(plan: &Plan) -> bool {
     plan.faults.iter().all(|fault| {
         let is_in_network = matches!(fault.kind, FaultKind::Partition(_) | FaultKind::Cut { .. });
@@ -293,7 +295,8 @@ impl<'a> Stage<'a> {
             FaultKind::List { node, list } => {
                 self.lists[*node].clone_from(list);
                 self.write_files()?;
-                // The C daemon can hang if it is stopped while it handles the change. It starts again after this step.
+                // The C daemon can hang if it is stopped while it handles the change. It starts
+                // again after this step.
                 self.restart_device(*node)?;
                 self.set_host_key(*node)
             }
@@ -351,7 +354,8 @@ impl<'a> Stage<'a> {
 
     /// Starts a command of corosync on a node that is up.
     ///
-    /// The administrator may choose a bad moment. So the command may fail, or wait until a ring has formed.
+    /// The administrator may choose a bad moment. So the command may fail, or wait until a ring has
+    /// formed.
     fn start_command(&mut self, node: usize, program: &str, args: &[&str]) -> Result<()> {
         if !self.is_node_off(node) {
             let command = Daemon::start(self.host(node)?, Path::new(program), args)?;

@@ -49,7 +49,8 @@ type Play = Box<dyn Fn(&Stage<'_>) -> Result<Outcome> + Send + Sync>;
 /// Environment of a scenario.
 #[derive(Debug, Clone, Copy)]
 pub struct Stage<'a> {
-    /// Directory for the files of the test run. `None` in a dry run, which ends where it would create a cluster.
+    /// Directory for the files of the test run. `None` in a dry run, which ends where it would
+    /// create a cluster.
     pub run: Option<&'a RunFolder>,
     /// Paths of the programs.
     pub programs: &'a Programs,
@@ -229,8 +230,8 @@ impl Stage<'_> {
 
 /// Fails if two partitions were quorate at once for longer than `tolerated`.
 ///
-/// With only our programs, the claim of a node whose ring is forming counts too, unless the scenario has
-/// [excused](Votes::excuse_claims) it.
+/// With only our programs, the claim of a node whose ring is forming counts too, unless the
+/// scenario has [excused](Votes::excuse_claims) it.
 pub(crate) fn check_overlaps(cluster: &Cluster, tolerated: Duration) -> Result<()> {
     let found = overlaps(&cluster.votes().entries(), Moment::now());
     judge_overlaps(cluster, found, tolerated)
@@ -250,7 +251,8 @@ fn judge_overlaps(cluster: &Cluster, mut found: Vec<Overlap>, tolerated: Duratio
     Ok(())
 }
 
-/// Returns the part of a claim in a forming ring that no limit in docs/design/split-brain.md explains.
+/// Returns the part of a claim in a forming ring that no limit in docs/design/split-brain.md
+/// explains.
 fn unexplained_claim(claim: &Overlap, votes: &Votes) -> Duration {
     let delay = NOTIFICATION_DELAY + votes.short_rings_at(claim.from);
     claim
@@ -263,7 +265,8 @@ fn total_overlap(cluster: &Cluster) -> Duration {
     time_beside_service(cluster, Ring::Formed)
 }
 
-/// Returns the total time for which a node in such a ring claimed quorum while another partition was in service.
+/// Returns the total time for which a node in such a ring claimed quorum while another partition
+/// was in service.
 fn time_beside_service(cluster: &Cluster, ring: Ring) -> Duration {
     let found = overlaps(&cluster.votes().entries(), Moment::now());
     let chosen = found.iter().filter(|overlap| overlap.ring == ring);
@@ -274,8 +277,8 @@ fn time_beside_service(cluster: &Cluster, ring: Ring) -> Duration {
 /// change at slightly different times.
 pub(crate) const TOLERANCE: Duration = Duration::from_millis(100);
 
-/// Time that corosync may need to notify a node whose device has withdrawn the vote in a forming ring. The ring must form
-/// first, and its token may be resting on another node.
+/// Time that corosync may need to notify a node whose device has withdrawn the vote in a forming
+/// ring. The ring must form first, and its token may be resting on another node.
 const NOTIFICATION_DELAY: Duration = Duration::from_millis(900);
 
 /// Logs of a cluster, as context of an error.

@@ -1,6 +1,7 @@
 //! Two nodes lose sight of each other and find each other again, on the server core alone.
 //!
-//! No socket, no clock: events go in, actions come out. `cargo run -p libqdevice --example two_nodes`
+//! No socket, no clock: events go in, actions come out.
+//! `cargo run -p libqdevice --example two_nodes`
 
 use libqdevice::base::{NodeId, NodeList, RingId, Time};
 use libqdevice::server::{Action, Event, PeerId, Server, ServerConfig};

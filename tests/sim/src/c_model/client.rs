@@ -17,7 +17,8 @@ pub(super) struct Client {
     pub(super) keeps_active_partition: bool,
     /// Sequence number of the last pushed vote.
     pub(super) pushed: u32,
-    /// With `ffsplit`, the vote that the node must still get or confirm. With the other algorithms, its last result.
+    /// With `ffsplit`, the vote that the node must still get or confirm. With the other algorithms,
+    /// its last result.
     pub(super) vote: Option<Vote>,
     /// Time at which `lms` judges a waiting node again.
     pub(super) timer: Option<Time>,

@@ -1,6 +1,7 @@
 //! The C qdevice. [C: qdevice-model-net.c, qdevice-net-msg-received.c, qdevice-net-algo-*.c]
 //!
-//! The real program handles nothing while it waits to reconnect. This one goes on, which can only help it.
+//! The real program handles nothing while it waits to reconnect. This one goes on, which can only
+//! help it.
 
 use libqdevice::base::{
     Algorithm, Heuristics, Millis, NodeList, Quorate, RingId, Time, TlsSupport, Vote,
@@ -15,7 +16,8 @@ use libqdevice::wire::{
     Plain, PreInit, ReplyErrorCode, algorithm_number,
 };
 
-/// Delays before a reconnect, in milliseconds. The program never seeds its random numbers, so every node has these.
+/// Delays before a reconnect, in milliseconds. The program never seeds its random numbers, so every
+/// node has these.
 const DELAYS: [u32; 4] = [2_386, 1_992, 1_149, 3_421];
 
 /// Model of `corosync-qdevice` in C.
@@ -39,7 +41,8 @@ pub(crate) struct CDevice {
     heuristics: (u32, Heuristics),
     /// Whether a new membership waits for the heuristics. No poll is made meanwhile.
     is_paused: bool,
-    /// Whether the running heuristics are those of a new ring. Unlike the pause, that outlasts the connection.
+    /// Whether the running heuristics are those of a new ring. Unlike the pause, that outlasts the
+    /// connection.
     is_run_for_membership: bool,
     next_heuristics: Option<Time>,
 }

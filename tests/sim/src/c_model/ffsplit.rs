@@ -16,7 +16,8 @@ pub(super) struct FfSplit {
 
 /// The stored nodes, with the change that causes a decision.
 ///
-/// The server stores a report only afterwards, so some rules see the new values and others the old ones.
+/// The server stores a report only afterwards, so some rules see the new values and others the old
+/// ones.
 #[derive(Clone, Copy)]
 pub(super) struct Change<'a> {
     pub(super) node: NodeId,

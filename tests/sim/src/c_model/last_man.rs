@@ -1,5 +1,5 @@
-//! The algorithms `lms` and `2nodelms` of the C server. Both judge one node at a time, before they store its report.
-//! [C: qnetd-algo-lms.c, qnetd-algo-2nodelms.c]
+//! The algorithms `lms` and `2nodelms` of the C server. Both judge one node at a time, before they
+//! store its report. [C: qnetd-algo-lms.c, qnetd-algo-2nodelms.c]
 
 use super::client::{Client, Clients};
 use libqdevice::base::{Millis, NodeId, RingId, TieBreaker, Time, Vote};
@@ -42,7 +42,8 @@ pub(super) fn judge_lms(
     vote
 }
 
-/// Judges the new membership of a node with `2nodelms`. `entries` is the length of its list, with repeated ids.
+/// Judges the new membership of a node with `2nodelms`. `entries` is the length of its list, with
+/// repeated ids.
 pub(super) fn judge_two_nodes(
     clients: &mut Clients,
     node: NodeId,

@@ -282,7 +282,8 @@ impl CServer {
         }))
     }
 
-    /// Returns the reply to a request for the vote. `None` for the algorithms with which no test sends one.
+    /// Returns the reply to a request for the vote. `None` for the algorithms with which no test
+    /// sends one.
     fn on_question(&mut self, now: Time, node: NodeId) -> Option<Vote> {
         let Client { ring, vote, .. } = *self.clients.get(&node)?;
         let (clients, tie_breaker) = (&mut self.clients, self.tie_breaker);

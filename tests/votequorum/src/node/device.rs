@@ -25,7 +25,8 @@ impl Votequorum {
         Ok(())
     }
 
-    /// Unregisters the device with an empty name, which is the only way out of [`Refusal::OtherDevice`].
+    /// Unregisters the device with an empty name, which is the only way out of
+    /// [`Refusal::OtherDevice`].
     pub fn unregister_nameless(&mut self) {
         if self.flags().registered && !self.knows_device_name {
             self.remove_device();
@@ -53,7 +54,8 @@ impl Votequorum {
         Ok(())
     }
 
-    /// Turns `master_wins` on or off: the node is quorate if any member with this option casts the votes.
+    /// Turns `master_wins` on or off: the node is quorate if any member with this option casts the
+    /// votes.
     pub fn set_master_wins(&mut self, master_wins: bool) -> Result<(), Refusal> {
         if self.refuses_device {
             return Err(Refusal::Conflict);

@@ -1,7 +1,8 @@
 //! Votequorum on one node. [C: corosync, exec/votequorum.c]
 //!
-//! A node counts the votes when it receives a message, also one of its own. So a call of the device has no effect on
-//! the quorum until [`crate::ring`] has delivered the message that the call has queued.
+//! A node counts the votes when it receives a message, also one of its own. So a call of the device
+//! has no effect on the quorum until [`crate::ring`] has delivered the message that the call has
+//! queued.
 
 mod count;
 mod device;
@@ -102,7 +103,8 @@ pub enum Notification {
     Quorum {
         /// Whether the node is quorate.
         quorate: bool,
-        /// Whether each known node is a member. A registered device has the id 0, and is not a member.
+        /// Whether each known node is a member. A registered device has the id 0, and is not a
+        /// member.
         nodes: BTreeMap<u32, bool>,
     },
     /// The expected votes have risen, or a node has set them.
@@ -213,7 +215,8 @@ impl Votequorum {
         Ok(node)
     }
 
-    /// Reloads corosync.conf. The expected votes return to those of the file, on all nodes of the ring.
+    /// Reloads corosync.conf. The expected votes return to those of the file, on all nodes of the
+    /// ring.
     pub fn reload(&mut self, conf: &Conf) {
         self.conf = Arc::new(conf.clone());
         self.read_conf_again();
@@ -249,7 +252,8 @@ impl Votequorum {
         }
     }
 
-    /// Ends the wait for all votes in the whole ring, as the cmap key `quorum.cancel_wait_for_all` does.
+    /// Ends the wait for all votes in the whole ring, as the cmap key `quorum.cancel_wait_for_all`
+    /// does.
     ///
     /// votequorum resets that key, and reads cmap again as after any other change of it.
     pub fn cancel_wait_for_all(&mut self) {
@@ -268,7 +272,8 @@ impl Votequorum {
         Ok(())
     }
 
-    /// Begins a membership change. It waits for the poll of a live device, whose timer restarts with `sync_timeout`.
+    /// Begins a membership change. It waits for the poll of a live device, whose timer restarts
+    /// with `sync_timeout`.
     pub fn enter_ring(&mut self, ring: RingId, members: Vec<u32>, now: u64) {
         for (id, peer) in &mut self.nodes {
             if self.members.contains(id) && !members.contains(id) {
@@ -340,7 +345,8 @@ impl Votequorum {
         self.awaits_poll && self.flags().registered
     }
 
-    /// Returns whether the last count gave a quorum. Applications hear of it only after the membership change.
+    /// Returns whether the last count gave a quorum. Applications hear of it only after the
+    /// membership change.
     #[must_use]
     pub const fn is_quorate(&self) -> bool {
         self.quorate
@@ -364,7 +370,8 @@ impl Votequorum {
         self.timer
     }
 
-    /// Returns what `votequorum_getinfo` says about a node. `None` if this node has never heard of it.
+    /// Returns what `votequorum_getinfo` says about a node. `None` if this node has never heard of
+    /// it.
     #[must_use]
     pub fn info(&self, node: u32) -> Option<Info> {
         let report = self.nodes.get(&node)?.report;

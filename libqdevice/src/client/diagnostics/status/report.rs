@@ -16,7 +16,8 @@ use crate::report::{
 use crate::wire::Announcement;
 use crate::wire::ReplyErrorCode;
 
-/// Returns the reply to the IPC command `json status`. The daemon adds the values that the node does not know.
+/// Returns the reply to the IPC command `json status`. The daemon adds the values that the node
+/// does not know.
 pub fn device_report(node: &Node, heading: Heading, wall: Wall<'_>) -> DeviceReport {
     let view = node.view();
     let config = &view.local.config;
@@ -133,12 +134,14 @@ fn awaits_corosync_restart(view: &View<'_>) -> Vec<String> {
     }
 }
 
-/// Returns the nodes whose announcements match. Ignores unreachable nodes, because theirs may be outdated.
+/// Returns the nodes whose announcements match. Ignores unreachable nodes, because theirs may be
+/// outdated.
 fn announcers(view: &View<'_>, matches: impl Fn(NodeId, &Announcement) -> bool) -> Vec<NodeId> {
     announcers_among(view.local.config.nodes.ids(), view, matches)
 }
 
-/// Returns the nodes in this ring or at this node's servers that have another node list. This node's list may lack them.
+/// Returns the nodes in this ring or at this node's servers that have another node list. This
+/// node's list may lack them.
 fn with_other_node_list(view: &View<'_>) -> Vec<NodeId> {
     let Some(agreeing) = view.agreeing else {
         return Vec::new();

@@ -17,7 +17,8 @@ pub struct RunReport {
 }
 
 impl RunReport {
-    /// Returns the text of `corosync-qdevice-tool --heuristics`. `wall` formats a time as local time.
+    /// Returns the text of `corosync-qdevice-tool --heuristics`. `wall` formats a time as local
+    /// time.
     pub fn text(&self, wall: &dyn Fn(Time) -> String) -> String {
         let mut lines = vec![
             format!("Last run:\t\t{} ({})", self.run, wall(self.at)),
@@ -38,7 +39,8 @@ impl RunReport {
         lines.join("\n") + "\n"
     }
 
-    /// Returns the reply to the IPC command `json heuristics`. `last` is the last run, if there was one.
+    /// Returns the reply to the IPC command `json heuristics`. `last` is the last run, if there was
+    /// one.
     pub fn report(last: Option<&Self>, heading: Heading, wall: Wall<'_>) -> HeuristicsRun {
         HeuristicsRun {
             heading,

@@ -1,5 +1,5 @@
-//! Text of `corosync-qdevice-tool -s`. It is the same as in C, including the tabs. [C: qdevice-ipc-cmd.c,
-//! qdevice-net-ipc-cmd.c]
+//! Text of `corosync-qdevice-tool -s`. It is the same as in C, including the tabs. [C:
+//! qdevice-ipc-cmd.c, qdevice-net-ipc-cmd.c]
 
 use super::report::{current_vote, typical_server};
 use crate::base::{
@@ -14,7 +14,8 @@ use crate::report::phrases::with_port;
 use crate::report::{ConnectionState, HeuristicsMode};
 use std::fmt::{self, Write};
 
-/// Returns the status text of a node. With several servers, it has a section for each and the combined result.
+/// Returns the status text of a node. With several servers, it has a section for each and the
+/// combined result.
 pub fn servers_text(node: &Node, verbosity: Verbosity, wall: &dyn Fn(Time) -> String) -> String {
     let view = &node.view();
     let mut text = link_text(view, 0, verbosity, wall);
@@ -35,7 +36,8 @@ pub fn servers_text(node: &Node, verbosity: Verbosity, wall: &dyn Fn(Time) -> St
         let cast = cast_vote(view.is_cast());
         let (backing, all) = view.backing();
         let _ = writeln!(text, "\nServers for the vote:\t{backing} of {all}{cast}");
-        // Proxmox VE shows only the last line with each key. So the state needs a host to which it applies.
+        // Proxmox VE shows only the last line with each key. So the state needs a host to which it
+        // applies.
         let host = view.servers[typical_server(view)].host();
         let port = view.local.config.port;
         let _ = writeln!(text, "QNetd host:\t\t{host}:{port}");
@@ -61,7 +63,8 @@ pub fn servers_text(node: &Node, verbosity: Verbosity, wall: &dyn Fn(Time) -> St
     text
 }
 
-/// Returns the state of several servers as a whole. They are connected if enough of those that count are.
+/// Returns the state of several servers as a whole. They are connected if enough of those that
+/// count are.
 fn combined_state(view: &View<'_>) -> ConnectionState {
     let state = view.servers[typical_server(view)].state();
     if state == ConnectionState::Connected && !view.reaches_majority() {
@@ -79,7 +82,8 @@ const fn state_text(state: ConnectionState) -> &'static str {
     }
 }
 
-/// Returns the status text of the node and one link. `wall` formats a time as local time: `YYYY-MM-DDThh:mm:ss`.
+/// Returns the status text of the node and one link. `wall` formats a time as local time:
+/// `YYYY-MM-DDThh:mm:ss`.
 pub(in crate::client) fn link_text(
     view: &View<'_>,
     server: usize,

@@ -2,12 +2,12 @@ use super::report::current_vote;
 use crate::base::{Quorate, Vote};
 use crate::client::node::Node;
 
-/// Returns a line about the vote of this node, which corosync shows beside the name of the node. Empty while the
-/// partition is quorate.
+/// Returns a line about the vote of this node, which corosync shows beside the name of the node.
+/// Empty while the partition is quorate.
 ///
-/// `corosync-quorumtool` prints the line before the word `(local)`. While the line is there, pcs does not find its own
-/// node, and does not warn if stopping it costs the quorum. Without quorum, pcs does not look for it.
-/// [pcs/lib/corosync/live.py]
+/// `corosync-quorumtool` prints the line before the word `(local)`. While the line is there, pcs
+/// does not find its own node, and does not warn if stopping it costs the quorum. Without quorum,
+/// pcs does not look for it. [pcs/lib/corosync/live.py]
 ///
 /// A space never follows a number: `ha_cluster_exporter` would take both for another node.
 pub fn vote_text(node: &Node) -> String {

@@ -105,7 +105,8 @@ fn left_lease_counts_under_other_name() {
     );
 }
 
-/// With an unknown identity, the lease would count for any server that the nodes agree on under this name.
+/// With an unknown identity, the lease would count for any server that the nodes agree on under
+/// this name.
 #[test]
 fn left_lease_keeps_identity_of_its_server() {
     let mut bench = Bench::serving(2);

@@ -51,7 +51,8 @@ impl Bench {
         bench
     }
 
-    /// Returns a node that is quorate with the other one, has voted against, and has reported that ring to all its servers.
+    /// Returns a node that is quorate with the other one, has voted against, and has reported that
+    /// ring to all its servers.
     fn with_servers(count: usize) -> Self {
         let mut bench = Self::new(count);
         bench.enter(RING, &[1, 2]);

@@ -1,8 +1,10 @@
-//! A server may have seen the end of a connection that is still open for the node, and accept the node under another name.
+//! A server may have seen the end of a connection that is still open for the node, and accept the
+//! node under another name.
 
 use super::*;
 
-/// Returns a node that serves by server 0. At 100 ms, a link that does not count is accepted by a server with this identity.
+/// Returns a node that serves by server 0. At 100 ms, a link that does not count is accepted by a
+/// server with this identity.
 fn with_second_link(identity: ServerIdentity) -> Bench {
     let mut bench = Bench::serving(1);
     bench.guard.on_identity(0, Known(5), &bench.local);

@@ -38,8 +38,8 @@ fn other_server_ends_unleased_vote() {
     }
 }
 
-/// The proof holds from about 30 s after the ring on, even with a shorter `sync_timeout`: the absent node may have the usual one.
-/// The process is suspended until 60 s.
+/// The proof holds from about 30 s after the ring on, even with a shorter `sync_timeout`: the
+/// absent node may have the usual one. The process is suspended until 60 s.
 #[test]
 fn late_proof_upholds_no_lease() {
     for (renewed_at, sync_timeout, is_kept) in [
@@ -62,7 +62,8 @@ fn late_proof_upholds_no_lease() {
     }
 }
 
-/// Returns a node with `lms` and `wait_for_all` that has the grants for the ring of all nodes, and has probed that ring.
+/// Returns a node with `lms` and `wait_for_all` that has the grants for the ring of all nodes, and
+/// has probed that ring.
 fn together(servers: usize) -> Bench {
     let mut bench = Bench::with_servers(servers);
     bench.wait_for_all();
@@ -149,7 +150,8 @@ fn proof_needs_one_absent_node_that_waits() {
     }
 }
 
-/// Returns a node that is alone without quorum, and has never served in that ring. An old message has ended its wait.
+/// Returns a node that is alone without quorum, and has never served in that ring. An old message
+/// has ended its wait.
 fn with_lost_wait() -> Bench {
     let mut bench = keeper(&[1, 2]);
     bench.enter(NEXT_RING, &[1]);
@@ -305,7 +307,8 @@ fn late_wait_for_all_gives_no_proof() {
     assert_eq!(bench.at(12_000).poll(Wish::Cast), Some(false));
 }
 
-/// The absent node may have served until this one gets the vote, 20 s after the split. So leases must last beyond 50.6 s.
+/// The absent node may have served until this one gets the vote, 20 s after the split. So leases
+/// must last beyond 50.6 s.
 #[test]
 fn proof_counts_from_late_first_vote() {
     for (last_renewal, is_kept) in [(39_400, false), (39_401, true)] {
@@ -386,7 +389,8 @@ fn proof_follows_node_list() {
     }
 }
 
-/// Returns whether a node gets a proof if it is now left alone, gets the vote, and renews it for 30 s.
+/// Returns whether a node gets a proof if it is now left alone, gets the vote, and renews it for
+/// 30 s.
 fn gets_proof_alone(bench: &mut Bench) -> bool {
     if bench.local.absent_nodes() == 0 {
         bench.enter(NEXT_RING, &[1]);
@@ -400,7 +404,8 @@ fn gets_proof_alone(bench: &mut Bench) -> bool {
     has_proof_at(start + 40_000, bench)
 }
 
-/// Returns a node that has kept its vote beyond the lease in the ring of all nodes, and has a new grant for that ring.
+/// Returns a node that has kept its vote beyond the lease in the ring of all nodes, and has a new
+/// grant for that ring.
 fn after_gap() -> Bench {
     let mut bench = together(1);
     assert_eq!(bench.at(25_000).poll(Wish::Cast), Some(true));

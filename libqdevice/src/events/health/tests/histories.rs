@@ -1,4 +1,5 @@
-//! Properties of random histories of faults and restarts. The world checks that each mail is true when it is sent.
+//! Properties of random histories of faults and restarts. The world checks that each mail is true
+//! when it is sent.
 //!
 //! `HEALTH_SEEDS=FIRST..END` selects other seeds.
 
@@ -52,7 +53,8 @@ fn take_random_step(world: &mut World, dice: &mut SplitMix64) {
     world.run(dice.below(longest).into());
 }
 
-/// Checks that the last event of each running host names every fault that it can see, or is an all-clear if there is none.
+/// Checks that the last event of each running host names every fault that it can see, or is an
+/// all-clear if there is none.
 fn check_last_events(world: &World, seed: u64) {
     let works = [N1, N2, RING].map(|link| world.works(link));
     for host in [N1, N2, ARBITER] {
@@ -170,7 +172,8 @@ fn hour_of_flapping_costs_few_events() {
     assert!(floods.is_empty(), "{floods:#?}");
 }
 
-/// Checks that the last mail about the health of each running host is an all-clear exactly if its last event is one.
+/// Checks that the last mail about the health of each running host is an all-clear exactly if its
+/// last event is one.
 fn check_last_mails(world: &World, context: &str) {
     for host in [N1, N2, ARBITER] {
         if !world.is_off[host] {

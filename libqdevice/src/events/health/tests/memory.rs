@@ -49,7 +49,8 @@ fn forgotten_cluster_stays_forgotten() {
     assert_eq!(world.server.forget(&"K".into()), Err(UnknownCluster));
 }
 
-/// Lets these clusters change at `minute`, and runs the checks of the next three minutes. Returns the number of events.
+/// Lets these clusters change at `minute`, and runs the checks of the next three minutes. Returns
+/// the number of events.
 fn change(
     health: &mut ClusterHealth,
     minute: u64,

@@ -1,4 +1,5 @@
-//! Tests of the messages of whole clusters. The scenarios `alarms-…` run the main cases with real daemons.
+//! Tests of the messages of whole clusters. The scenarios `alarms-…` run the main cases with real
+//! daemons.
 
 mod histories;
 mod mail;

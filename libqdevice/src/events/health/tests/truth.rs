@@ -1,8 +1,10 @@
-//! Compares the subject of a mail with what its host sees at that moment. The test world does this for every mail.
+//! Compares the subject of a mail with what its host sees at that moment. The test world does this
+//! for every mail.
 
 use super::sight::{ARBITER, N1, N2, RING, Sight};
 
-/// Whether a subject is true. `sights` are the views of the nodes that the host knows: its own, or the reports at the arbiter.
+/// Whether a subject is true. `sights` are the views of the nodes that the host knows: its own, or
+/// the reports at the arbiter.
 pub(super) fn is_true(subject: &str, host: usize, sights: [Option<Sight>; 2]) -> bool {
     let Some((_, headline)) = subject.split_once("cluster K: ") else {
         return true;

@@ -1,6 +1,7 @@
 //! Two nodes and an arbiter in steps of a second, with the delays of the default timeouts.
 //!
-//! As in the daemons, health is only updated after a change and at its own deadlines. Stored problems pass through their text.
+//! As in the daemons, health is only updated after a change and at its own deadlines. Stored
+//! problems pass through their text.
 
 use super::mailbox::{Mailbox, wall};
 use super::sight::{ARBITER, IDS, N1, N2, RING, Sight};
@@ -23,13 +24,15 @@ pub(super) struct World {
     links: [(bool, u64); 3],
     /// End of the lease that a node keeps after a connection was closed.
     leases: [u64; 2],
-    /// The node that gets the vote in a split. It keeps the vote for as long as it reaches the arbiter.
+    /// The node that gets the vote in a split. It keeps the vote for as long as it reaches the
+    /// arbiter.
     pub(super) winner: usize,
     nodes: [Node; 2],
     pub(super) server: ClusterHealth,
     /// Last report of each connected node.
     sessions: [Option<Sight>; 2],
-    /// The reports of a second earlier, because the arbiter collects them for that long before it judges them.
+    /// The reports of a second earlier, because the arbiter collects them for that long before it
+    /// judges them.
     earlier_sessions: [Option<Sight>; 2],
     pub(super) mailboxes: [Mailbox; 3],
     pub(super) events: [Vec<Event>; 3],

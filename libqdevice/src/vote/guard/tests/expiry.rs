@@ -21,7 +21,8 @@ fn until(expiry: VoteExpiry, end: ConnectionEnd) -> Option<(u64, u64)> {
     millis(expiry.after_disconnect(NOW, end, CONTACT, Some(Quorate::Yes)))
 }
 
-/// Returns a client with a lease in a ring of this size. Its corosync may need 3.3 s to count a withdrawal.
+/// Returns a client with a lease in a ring of this size. Its corosync may need 3.3 s to count a
+/// withdrawal.
 fn leased_in_ring(size: usize) -> VoteExpiry {
     let mut expiry = VoteExpiry::new(ClientKind::Leased, HEARTBEAT);
     expiry.on_ring(size, Some(Millis(3_000)));
@@ -77,7 +78,8 @@ fn stop_allows_for_a_last_reply() {
 
 #[test]
 fn shorter_heartbeat_does_not_shorten_cast_vote() {
-    // The node may keep the old lease under another name of this server, so the wait is 1.5 times the old heartbeat.
+    // The node may keep the old lease under another name of this server, so the wait is 1.5 times
+    // the old heartbeat.
     for (old, apart) in [(20_000, 31_000), (8_000, 13_000), (7_000, 12_000)] {
         let mut expiry = leased_in_ring(1);
         let change = Change {
@@ -135,9 +137,11 @@ fn outlasts_lease_and_sync_timeout() {
         for end in [ConnectionEnd::Closed, ConnectionEnd::Broken] {
             let mut expiry = VoteExpiry::new(ClientKind::Leased, heartbeat);
             let leased = expiry.after_disconnect(NOW, end, contact, None).unwrap();
-            // The last answered message was sent before it arrived. Very short heartbeats leave no margin.
+            // The last answered message was sent before it arrived. Very short heartbeats leave no
+            // margin.
             assert!(leased.apart.since(NOW) + 1 >= vote_times::lease(heartbeat).0.into());
-            // The other nodes lose their quorum after `sync_timeout`, by default 3 timeouts or 3.75 heartbeats.
+            // The other nodes lose their quorum after `sync_timeout`, by default 3 timeouts or 3.75
+            // heartbeats.
             expiry.set_keeps_vote(true);
             let kept = expiry.after_disconnect(NOW, end, contact, None).unwrap();
             assert!(kept.apart.since(NOW) >= u64::from(heartbeat.0) * 15 / 4);

@@ -208,7 +208,8 @@ fn ended_ring_shortens_its_grants() {
     }
 }
 
-/// Returns how long `winner` waits for node 1, whose grant for ring 10 of `nodes` has the expiries 1 (moved) and 2 (apart).
+/// Returns how long `winner` waits for node 1, whose grant for ring 10 of `nodes` has the expiries
+/// 1 (moved) and 2 (apart).
 fn waits(nodes: &[u32], winner: &Grant) -> Option<u64> {
     let holder = Holder {
         grant: ring(10, nodes),

@@ -115,14 +115,16 @@ impl Bench {
         }
     }
 
-    /// Lets a node report a ring in which it has kept the vote. Returns whether the guard accepts that.
+    /// Lets a node report a ring in which it has kept the vote. Returns whether the guard accepts
+    /// that.
     pub(in crate::vote) fn keep(&mut self, node: u32, ring: &Grant) -> bool {
         self.report(node, ring);
         let member = &self.members[&NodeId(node)];
         self.guard.on_kept_vote(self.now, NodeId(node), member)
     }
 
-    /// Breaks the connection of a node that has just spoken. Returns whether it may still cast the vote.
+    /// Breaks the connection of a node that has just spoken. Returns whether it may still cast the
+    /// vote.
     pub(in crate::vote) fn lose(&mut self, node: u32) -> bool {
         self.members.remove(&NodeId(node));
         let contact = Contact {

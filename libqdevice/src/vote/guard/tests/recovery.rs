@@ -53,8 +53,8 @@ fn kept_vote_limits_unknown_grants_to_its_ring() {
     assert!(bench.keep(2, &ring(8, &[1, 2])));
 }
 
-/// Node 2 may have left the kept ring, and have got the vote together with node 3 just before the crash. Its own corosync
-/// may tell it of that ring only later.
+/// Node 2 may have left the kept ring, and have got the vote together with node 3 just before the
+/// crash. Its own corosync may tell it of that ring only later.
 #[test]
 fn kept_ring_does_not_end_recovery() {
     let kept = ring(8, &[1, 2]);
@@ -104,7 +104,8 @@ fn kept_vote_counts_once_old_ring_has_ended() {
     }
 }
 
-/// Returns a cluster in recovery, in which the disconnected `node` has a known grant for `ring` until 17 s.
+/// Returns a cluster in recovery, in which the disconnected `node` has a known grant for `ring`
+/// until 17 s.
 fn with_known_grant(node: u32, ring: &Grant) -> Bench {
     let mut bench = Bench::new();
     bench.report(node, ring);
@@ -257,7 +258,8 @@ fn late_kept_vote_waits_for_other_grants() {
     }
 }
 
-/// The node may know the earlier process by another name, with a longer lease than on the new connection.
+/// The node may know the earlier process by another name, with a longer lease than on the new
+/// connection.
 #[test]
 fn new_grant_keeps_expiry_of_unknown_one() {
     let mut bench = Bench::crashed();

@@ -141,7 +141,8 @@ fn join_refuses_while_corosync_is_masked() {
     assert!(refusal.starts_with("corosync is masked"), "{refusal}");
 }
 
-/// A cluster tool has removed the device, but not the stored arbiters. Then a template has added it on node 1 only.
+/// A cluster tool has removed the device, but not the stored arbiters. Then a template has added it
+/// on node 1 only.
 #[test]
 fn old_record_does_not_release_a_first_vote() {
     for (is_enabled, is_peer_up) in [(false, true), (true, true), (false, false)] {

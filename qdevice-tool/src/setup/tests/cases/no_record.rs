@@ -202,7 +202,8 @@ fn remove_gives_both_nodes_two_node() {
     }
 }
 
-/// The take-over on the node with a record must not wait for the other one, which waits for its vote.
+/// The take-over on the node with a record must not wait for the other one, which waits for its
+/// vote.
 #[test]
 fn waiting_peer_is_not_behind() {
     for is_apart in [false, true] {

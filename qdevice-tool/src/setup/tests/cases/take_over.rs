@@ -36,7 +36,8 @@ fn take_over_needs_a_lost_arbiter() {
     }
 }
 
-/// The daemon has the new arbiter already, so only the record or the copy of the file names the earlier one.
+/// The daemon has the new arbiter already, so only the record or the copy of the file names the
+/// earlier one.
 #[test]
 fn second_run_finds_the_earlier_arbiter() {
     for has_records in [true, false] {
@@ -53,7 +54,8 @@ fn second_run_finds_the_earlier_arbiter() {
     }
 }
 
-/// With the new certificate, the daemon could no longer reach the agreed arbiter, and would take it for lost.
+/// With the new certificate, the daemon could no longer reach the agreed arbiter, and would take it
+/// for lost.
 #[test]
 fn new_ca_does_not_hide_the_agreed_arbiter() {
     let mut world = without_node_2();

@@ -1,4 +1,5 @@
-//! Tests the way back from our arbiter to the C one, on the same machine. The C arbiter tells no identity.
+//! Tests the way back from our arbiter to the C one, on the same machine. The C arbiter tells no
+//! identity.
 
 use crate::cluster::{Cluster, EVENT_TIMEOUT, QNETD_NAME};
 use crate::conf::Tls;

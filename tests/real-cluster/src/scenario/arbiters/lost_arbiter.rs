@@ -116,7 +116,8 @@ fn last_node(stage: &Stage<'_>, device: Device, absences: &[Duration]) -> Result
                 }
                 interrupt::pause(*absence)?;
                 cluster.start_qnetd(&[])?;
-                // Long enough for old votes to expire, and for the wait of a server that starts without saved state.
+                // Long enough for old votes to expire, and for the wait of a server that starts
+                // without saved state.
                 interrupt::pause(timeout * 2)?;
                 wait_for_service(cluster, &[1])?;
                 let lost = time_without_quorum(cluster, 1, began);
@@ -151,7 +152,8 @@ fn restart(stage: &Stage<'_>) -> Result<Outcome> {
     })
 }
 
-/// Waits until both nodes have lost the arbiter's vote. They stay quorate, because they see each other.
+/// Waits until both nodes have lost the arbiter's vote. They stay quorate, because they see each
+/// other.
 fn wait_for_no_vote(cluster: &Cluster) -> Result<Moment> {
     cluster
         .votes()
@@ -162,7 +164,8 @@ fn wait_for_no_vote(cluster: &Cluster) -> Result<Moment> {
         })
 }
 
-/// Replaces qnetd twice by one that has only its certificates. So does a container without a volume for its state.
+/// Replaces qnetd twice by one that has only its certificates. So does a container without a volume
+/// for its state.
 fn made_anew(stage: &Stage<'_>) -> Result<Outcome> {
     let device = Device {
         tls: Tls::Required,

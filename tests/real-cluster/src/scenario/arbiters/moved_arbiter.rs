@@ -22,7 +22,8 @@ pub(super) fn scenarios() -> Vec<Scenario> {
     )]
 }
 
-/// Time after its first start at which a server no longer expects unknown votes, with corosync's default timeout.
+/// Time after its first start at which a server no longer expects unknown votes, with corosync's
+/// default timeout.
 const SETTLED: Duration = Duration::from_secs(20);
 
 const BACKUP: &str = "/etc/corosync/qnetd.tar";

@@ -67,7 +67,8 @@ fn fake_qnetd(stage: &Stage<'_>) -> Result<Outcome> {
             (FakeServer::Garbage, 4),
             (FakeServer::Mute, 6),
         ] {
-            // The daemon logs its health only after this time. Lines about the last step must not count for the next.
+            // The daemon logs its health only after this time. Lines about the last step must not
+            // count for the next.
             interrupt::pause(cluster.conf().device.timeout + AT_ONCE)?;
             // The gap of a restart would add errors of other kinds to the log.
             cluster
@@ -170,7 +171,8 @@ fn answered(cluster: &Cluster, since: Moment) -> Duration {
     longest
 }
 
-/// Counts the log lines of both qdevices. Ignores debug messages, and the announcements of health, which every split causes.
+/// Counts the log lines of both qdevices. Ignores debug messages, and the announcements of health,
+/// which every split causes.
 fn lines(cluster: &Cluster) -> Result<usize> {
     let mut count = 0;
     for id in cluster.ids() {

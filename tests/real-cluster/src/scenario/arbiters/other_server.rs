@@ -1,4 +1,5 @@
-//! Tests a node that reaches another server than its partner does. The two servers must not both back a partition.
+//! Tests a node that reaches another server than its partner does. The two servers must not both
+//! back a partition.
 
 use crate::arbiters::{self, Arbiters, addresses};
 use crate::clock::Moment;
@@ -87,7 +88,8 @@ fn second_address(stage: &Stage<'_>) -> Result<Outcome> {
 /// Long enough for a node to try the other address, and shorter than its lease.
 const STALL: Duration = Duration::from_secs(4);
 
-/// Node 1 lost the old arbiter long ago. But node 2 keeps the vote of that arbiter for a whole lease after its end.
+/// Node 1 lost the old arbiter long ago. But node 2 keeps the vote of that arbiter for a whole
+/// lease after its end.
 fn take_over(stage: &Stage<'_>, ask: fn(&Cluster) -> Result<Finished>) -> Result<Outcome> {
     stage.with_cluster(with_arbiter(OLD, Tls::Off), |cluster, outcome| {
         let mut arbiters = Arbiters::start(cluster, 2)?;
@@ -113,7 +115,8 @@ fn take_over(stage: &Stage<'_>, ask: fn(&Cluster) -> Result<Finished>) -> Result
 fn take_over_with_wait_for_all(stage: &Stage<'_>) -> Result<Outcome> {
     let conf = |arbiter| {
         let mut conf = with_arbiter(arbiter, Tls::Off);
-        // With the key `votes` of ffsplit, the change would lower the expected votes, which ends the wait.
+        // With the key `votes` of ffsplit, the change would lower the expected votes, which ends
+        // the wait.
         conf.device.algorithm = Algorithm::Lms;
         conf.wait_for_all = WaitForAll::Yes;
         conf

@@ -56,7 +56,8 @@ fn three_nodes(arbiter: usize, version: u32) -> Conf {
     }
 }
 
-/// Sets the device up with the new arbiter while node 3 is off, and then stops node 2. Returns when node 1 serves alone.
+/// Sets the device up with the new arbiter while node 3 is off, and then stops node 2. Returns when
+/// node 1 serves alone.
 fn set_up_again(cluster: &mut Cluster, arbiters: &mut Arbiters) -> Result<Moment> {
     boot(cluster)?;
     cluster.stop_node(3)?;
@@ -117,7 +118,8 @@ fn with_old_file(stage: &Stage<'_>) -> Result<Outcome> {
         wait_for_service(cluster, &[1])?;
         ensure_kept_quorum(cluster, began)?;
 
-        // Without a lower config_version, corosync admits the node. This is the documented limit, and its remedy follows.
+        // Without a lower config_version, corosync admits the node. This is the documented limit,
+        // and its remedy follows.
         cluster.node(3)?.configure(&three_nodes(OLD, 2))?;
         cluster.start_node(3)?;
         wait_for_no_quorum(cluster, &[1, 3])?;

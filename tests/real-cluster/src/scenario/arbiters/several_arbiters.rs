@@ -1,4 +1,5 @@
-//! Lets one arbiter fail while its vote keeps a single node quorate. With three arbiters, this must cost nothing.
+//! Lets one arbiter fail while its vote keeps a single node quorate. With three arbiters, this must
+//! cost nothing.
 
 use crate::arbiters::{Arbiters, Failure};
 use crate::clock::Moment;

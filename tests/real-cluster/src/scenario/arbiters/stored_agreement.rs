@@ -1,4 +1,5 @@
-//! Habits of administrators that rely on programs without memory: remove and set up again, clone, roll back.
+//! Habits of administrators that rely on programs without memory: remove and set up again, clone,
+//! roll back.
 //!
 //! What our nodes have stored must not stop a cluster that the C programs would run.
 
@@ -95,7 +96,8 @@ fn unmixed(
     }
 }
 
-/// Longer than a lease and the wait of a server for a silent node, with the times of [`Device::default`].
+/// Longer than a lease and the wait of a server for a silent node, with the times of
+/// [`Device::default`].
 const OBSERVED: Duration = Duration::from_secs(12);
 
 /// Moment at which corosync reloads. `pvecm` does it last, but Proxmox's file system may be faster.
@@ -202,7 +204,8 @@ fn clones(stage: &Stage<'_>) -> Result<Outcome> {
         ensure!(lost.is_zero(), "node 1 was not quorate for {lost:?}");
         outcome.add("vote of the clones", counted?.since(started));
 
-        // Neither has node 1 stored anything of the clones, nor does a clone take the place of node 2.
+        // Neither has node 1 stored anything of the clones, nor does a clone take the place of
+        // node 2.
         cluster.restart_qdevice(1, Duration::ZERO)?;
         cluster.start_node(2)?;
         wait_for_vote(cluster.votes())?;
@@ -212,7 +215,8 @@ fn clones(stage: &Stage<'_>) -> Result<Outcome> {
     })
 }
 
-/// Copies the disk of a node to a new host. Its corosync.conf gets other ring addresses and the new arbiter.
+/// Copies the disk of a node to a new host. Its corosync.conf gets other ring addresses and the new
+/// arbiter.
 fn clone(cluster: &Cluster, id: u32, votes: &Arc<Votes>) -> Result<Node> {
     let address = |id| address_of(NodeId(id + 50));
     let original = cluster.node(id)?;
@@ -229,8 +233,8 @@ fn clone(cluster: &Cluster, id: u32, votes: &Arc<Votes>) -> Result<Node> {
 }
 
 fn snapshot(stage: &Stage<'_>) -> Result<Outcome> {
-    // Node 1 boots in a ring of its own, and may get the vote of the old arbiter. It cannot know better before it has
-    // met node 2. So only later overlaps count.
+    // Node 1 boots in a ring of its own, and may get the vote of the old arbiter. It cannot know
+    // better before it has met node 2. So only later overlaps count.
     let conf = with_arbiter(OLD, Tls::Off);
     stage.with_cluster_tolerating(EVENT_TIMEOUT, conf, |cluster, _| {
         let _arbiters = Arbiters::start(cluster, 2)?;
@@ -397,7 +401,8 @@ fn change_arbiter(cluster: &mut Cluster) -> Result<()> {
     restart_qdevices(cluster)
 }
 
-/// Reloads corosync.conf, and waits until both nodes have the same arbiters. `corosync-cfgtool` waits only for its own node.
+/// Reloads corosync.conf, and waits until both nodes have the same arbiters. `corosync-cfgtool`
+/// waits only for its own node.
 fn reload_arbiters(cluster: &Cluster) -> Result<()> {
     reload(cluster, 1)?;
     let arbiters = |id| {

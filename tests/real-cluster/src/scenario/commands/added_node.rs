@@ -1,4 +1,5 @@
-//! Adds and removes a node with the commands of docs/guide/tasks.md, and splits the cluster between them.
+//! Adds and removes a node with the commands of docs/guide/tasks.md, and splits the cluster between
+//! them.
 
 use crate::cluster::{Cluster, EVENT_TIMEOUT, Place};
 use crate::conf::{CLUSTER, Conf, Device, Tls};
@@ -70,7 +71,8 @@ fn add_and_remove(stage: &Stage<'_>) -> Result<Outcome> {
     })
 }
 
-/// Runs commands of a guide. While the third node runs, a split follows each of them. Returns the number of splits.
+/// Runs commands of a guide. While the third node runs, a split follows each of them. Returns the
+/// number of splits.
 fn follow(cluster: &mut Cluster, guide: &[Step]) -> Result<usize> {
     let mut token = String::new();
     let mut splits = 0;

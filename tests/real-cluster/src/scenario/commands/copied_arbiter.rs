@@ -1,4 +1,5 @@
-//! Runs the commands while the name of the arbiter leads one node to a copy of the server, as with an outdated /etc/hosts.
+//! Runs the commands while the name of the arbiter leads one node to a copy of the server, as with
+//! an outdated /etc/hosts.
 
 use crate::arbiters::addresses;
 use crate::cluster::Cluster;
@@ -38,7 +39,8 @@ pub(super) fn scenarios() -> Vec<Scenario> {
     ]
 }
 
-/// Starts a copy of the server. The name `arbiter` leads node 1 to the original, and node 2 to the copy.
+/// Starts a copy of the server. The name `arbiter` leads node 1 to the original, and node 2 to the
+/// copy.
 fn start_copy(cluster: &Cluster) -> Result<Host> {
     let (original, address) = (cluster.qnetd_host(), addresses(2)[1]);
     let copy = cluster.add_host("second", address)?;

@@ -144,7 +144,8 @@ fn full_disk(stage: &Stage<'_>) -> Result<Outcome> {
         start_without_device(cluster, " two_node: 1\n")?;
         let first = cluster.node(1)?.host();
         disk::mount_small(first)?;
-        // corosync exits if it cannot store the id of a new ring, so that file needs its space before the disk is full.
+        // corosync exits if it cannot store the id of a new ring, so that file needs its space
+        // before the disk is full.
         first.succeed("fallocate", &["-l", "8", "/var/lib/corosync/ringid_1"])?;
         disk::fill(first)?;
         let token = quick_token(cluster, cluster.qnetd_host(), CLUSTER, &QNETD.to_string())?;
@@ -245,7 +246,8 @@ fn two_names(stage: &Stage<'_>) -> Result<Outcome> {
             now["health"]["code"] == "changing-arbiters" && now["health"]["remedy"] == fix
         })?;
 
-        // Without an agreement, the daemon waits until the other node counts the same arbiter. So nothing asks.
+        // Without an agreement, the daemon waits until the other node counts the same arbiter. So
+        // nothing asks.
         expect_state(&on_node(cluster, 1, &set)?, "voting")?;
         wait_for_agreement(cluster)?;
         split(cluster, &[1], &[2], &[1])
@@ -267,7 +269,8 @@ fn two_spellings(stage: &Stage<'_>) -> Result<Outcome> {
         }
         wait_for_agreement(cluster)?;
 
-        // The node needs the vote while its daemon restarts with a spelling that the agreement does not have.
+        // The node needs the vote while its daemon restarts with a spelling that the agreement does
+        // not have.
         split(cluster, &[1], &[2], &[1])?;
         expect_state(&on_node(cluster, 1, "arbiters set Q.EXAMPLE")?, "voting")?;
         expect_partitions(cluster, &[1], &[2], &[1])?;

@@ -1,4 +1,5 @@
-//! Runs `arbiters set` on the last node, while its quorum depends on something that a load or a restart would end.
+//! Runs `arbiters set` on the last node, while its quorum depends on something that a load or a
+//! restart would end.
 
 use crate::arbiters::addresses;
 use crate::cluster::Cluster;

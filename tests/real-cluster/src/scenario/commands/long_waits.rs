@@ -73,7 +73,8 @@ fn slow_arbiter(stage: &Stage<'_>) -> Result<Outcome> {
     })
 }
 
-/// Starts two nodes with these lines in the sections `device` and `net`, and lets them join the arbiter.
+/// Starts two nodes with these lines in the sections `device` and `net`, and lets them join the
+/// arbiter.
 fn start_joined_with(cluster: &Cluster, device: &str, net: &str) -> Result<()> {
     let net = format!("net {{\nhost: {QNETD}\nalgorithm: ffsplit\n{net}}}\n");
     let device = format!("device {{\nmodel: net\nvotes: 1\n{device}{net}}}\n");
@@ -83,7 +84,8 @@ fn start_joined_with(cluster: &Cluster, device: &str, net: &str) -> Result<()> {
     expect_state(&on_node(cluster, 2, &format!("join {token}"))?, "voting")
 }
 
-/// Runs a command of `corosync-qdevice-tool` that may take longer than other tools. Its output ends with the exit code.
+/// Runs a command of `corosync-qdevice-tool` that may take longer than other tools. Its output ends
+/// with the exit code.
 fn on_first_node(cluster: &Cluster, arguments: &str) -> Result<String> {
     let (host, file) = (cluster.node(1)?.host(), "/var/lib/corosync/output");
     let command = format!("corosync-qdevice-tool {arguments}; echo exit code $?");

@@ -78,7 +78,8 @@ fn wait_for_other_node(stage: &Stage<'_>, marker: &str) -> Result<Outcome> {
     })
 }
 
-/// An interrupted command leaves the marker beside a daemon that works, and the administrator then restarts that.
+/// An interrupted command leaves the marker beside a daemon that works, and the administrator then
+/// restarts that.
 fn restart_with_marker(stage: &Stage<'_>) -> Result<Outcome> {
     stage.with_cluster(Conf::of_nodes(2, Device::default()), |cluster, _| {
         cluster.boot()?;
@@ -105,7 +106,8 @@ fn restart_with_marker(stage: &Stage<'_>) -> Result<Outcome> {
     })
 }
 
-/// Runs two nodes with a C arbiter, so that they have no agreement. `play` gets the command that changes to our arbiter.
+/// Runs two nodes with a C arbiter, so that they have no agreement. `play` gets the command that
+/// changes to our arbiter.
 fn beside_c_arbiter(
     stage: &Stage<'_>,
     play: fn(&Cluster, Daemon, &str) -> Result<()>,

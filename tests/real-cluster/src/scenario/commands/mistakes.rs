@@ -1,4 +1,5 @@
-//! Runs the commands after mistakes that one node cannot see in its own file: edits elsewhere, and wrong arbiters.
+//! Runs the commands after mistakes that one node cannot see in its own file: edits elsewhere, and
+//! wrong arbiters.
 
 use crate::arbiters::addresses;
 use crate::cluster::{Cluster, EVENT_TIMEOUT};

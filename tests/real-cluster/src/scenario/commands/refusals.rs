@@ -79,7 +79,8 @@ fn change_port(stage: &Stage<'_>) -> Result<Outcome> {
             &set,
             "cannot all change the port at the same moment",
         )?;
-        // Node 2 may still have a lease of the first server, so the state can be "voting" or "waiting".
+        // Node 2 may still have a lease of the first server, so the state can be "voting" or
+        // "waiting".
         let first = on_node(cluster, 1, &confirmed)?;
         ensure!(
             first["notes"]

@@ -1,4 +1,5 @@
-//! Runs the command lines in `tests/released/commands` as a script would: without a terminal, and each must succeed.
+//! Runs the command lines in `tests/released/commands` as a script would: without a terminal, and
+//! each must succeed.
 
 use crate::cluster::Cluster;
 use crate::conf::{CLUSTER, Conf, Device, QNETD};
@@ -119,7 +120,8 @@ fn run_lines(cluster: &Cluster, lines: &str) -> Result<()> {
     Ok(())
 }
 
-/// The arbiter needs a second to judge a new cluster. If the nodes leave sooner, there is nothing to forget.
+/// The arbiter needs a second to judge a new cluster. If the nodes leave sooner, there is nothing
+/// to forget.
 fn wait_until_monitored(cluster: &Cluster) -> Result<()> {
     let (host, file) = (cluster.qnetd_host(), "/var/lib/corosync/state.health");
     let (goal, name) = ("the cluster in the health file", format!("\"{CLUSTER}\""));

@@ -1,4 +1,5 @@
-//! Follows the guides for a cluster of two nodes that goes on without its arbiter, and that only a watchdog fences.
+//! Follows the guides for a cluster of two nodes that goes on without its arbiter, and that only a
+//! watchdog fences.
 
 use crate::cluster::{Cluster, EVENT_TIMEOUT, Place};
 use crate::conf::{Conf, Device};

@@ -238,7 +238,8 @@ fn kept_vote(stage: &Stage<'_>) -> Result<Outcome> {
     })
 }
 
-/// Runs two nodes with a C arbiter, which then ends. `play` gets the arguments of `join` for a new arbiter.
+/// Runs two nodes with a C arbiter, which then ends. `play` gets the arguments of `join` for a new
+/// arbiter.
 fn after_c_arbiter(stage: &Stage<'_>, play: fn(&Cluster, &str) -> Result<()>) -> Result<Outcome> {
     stage.with_cluster(Conf::of_nodes(2, Device::default()), |cluster, _| {
         let arbiter = cluster.run_qnetd(Side::C, QNETD_NAME, &[])?;
@@ -407,7 +408,8 @@ fn refused_reload(stage: &Stage<'_>) -> Result<Outcome> {
             " transport: knet\n",
             " transport: knet\n interface {\n  linknumber: 0\n  knet_transport: sctp\n }\n",
         );
-        // corosync loses lines of its log during a reload. The command must quote a reason if it has logged the request too.
+        // corosync loses lines of its log during a reload. The command must quote a reason if it
+        // has logged the request too.
         let lines = ["different knet transport", "Cannot configure new interface"];
         let has_reason = |text: &str| lines.iter().any(|line| text.contains(line));
         let error = refuses("remove --yes", transport, &["corosync refuses to load"])?;

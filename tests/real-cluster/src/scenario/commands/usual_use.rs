@@ -1,4 +1,5 @@
-//! Runs `join`, `arbiters set` and `remove` on one node after the other, and splits the cluster in between and afterwards.
+//! Runs `join`, `arbiters set` and `remove` on one node after the other, and splits the cluster in
+//! between and afterwards.
 
 use crate::arbiters::addresses;
 use crate::cluster::{Cluster, Place};

@@ -25,7 +25,8 @@ type Facts = BTreeMap<String, String>;
 /// Time limit of a command. It may wait for a take-over, and then for the vote.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(240);
 
-/// Times after which `status` and the doctor give up their first source. The metrics and the plugin use that of `status`.
+/// Times after which `status` and the doctor give up their first source. The metrics and the plugin
+/// use that of `status`.
 const STATUS_LIMIT: Duration = Duration::from_millis(1600);
 const DOCTOR_LIMIT: Duration = Duration::from_millis(3500);
 
@@ -135,9 +136,11 @@ impl<'a> Session<'a> {
         Ok(self.observations)
     }
 
-    /// Runs a command that changes nothing, until its result does not show the load of the test machine.
+    /// Runs a command that changes nothing, until its result does not show the load of the test
+    /// machine.
     ///
-    /// The result counts if the command has reached no time limit. Where waiting is its job, two equal results count too.
+    /// The result counts if the command has reached no time limit. Where waiting is its job, two
+    /// equal results count too.
     fn look(&mut self, user: User, machines: Machines, command: &str) -> Result<()> {
         static TURN: Mutex<()> = Mutex::new(());
         let action = action(user, machines, command);
@@ -151,7 +154,8 @@ impl<'a> Session<'a> {
         };
         let mut last = None;
         let facts = interrupt::until(&format!("{action} in time"), COMMAND_TIMEOUT, || {
-            // One command at a time gets the priority of corosync, so that it is quick on a busy machine.
+            // One command at a time gets the priority of corosync, so that it is quick on a busy
+            // machine.
             let _turn = (!waits).then(|| TURN.lock().unwrap_or_else(PoisonError::into_inner));
             let began = Moment::now();
             let facts = facts_of(&self.run("nice -n -10", user, host, command)?);
@@ -170,7 +174,8 @@ impl<'a> Session<'a> {
         Ok(())
     }
 
-    /// Runs a command on each machine of the task. Returns the results, and whether it has taken a step.
+    /// Runs a command on each machine of the task. Returns the results, and whether it has taken a
+    /// step.
     fn change(&mut self, user: User, command: &str) -> Result<(Facts, bool)> {
         let mut hosts = self.hosts(self.cell.task.machines)?;
         if user == User::Monitor {
@@ -286,7 +291,8 @@ fn facts_of(finished: &Finished) -> Facts {
     facts
 }
 
-/// Returns the keys of the section `quorum` with their whole names. The programs under test are not asked for that.
+/// Returns the keys of the section `quorum` with their whole names. The programs under test are not
+/// asked for that.
 fn quorum_keys(conf: &str) -> Facts {
     let (mut keys, mut sections) = (Facts::new(), Vec::new());
     for line in conf.lines().map(str::trim) {

@@ -132,7 +132,8 @@ impl Cell {
         Ok(())
     }
 
-    /// Returns the running nodes: first the partition in which the administrator works, then the other one.
+    /// Returns the running nodes: first the partition in which the administrator works, then the
+    /// other one.
     pub(super) fn partitions(&self) -> (Vec<u32>, Vec<u32>) {
         let half = self.nodes.div_ceil(2);
         let (serving, refused) = ((1..=half).collect(), (half + 1..=self.nodes).collect());
@@ -208,7 +209,8 @@ mod tests {
     fn table_has_every_possible_pair() {
         let (possible, table) = (possible_cells(), Cell::select(&[]).unwrap());
         let wanted = pairs(&possible);
-        // The columns have 312 pairs. A C node excludes three arbiters, and each task of the server excludes two words.
+        // The columns have 312 pairs. A C node excludes three arbiters, and each task of the server
+        // excludes two words.
         assert_eq!(wanted.len(), 312 - 1 - 3 * 2);
         assert_eq!(&wanted - &pairs(&table), BTreeSet::new());
     }

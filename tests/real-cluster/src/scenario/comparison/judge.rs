@@ -80,7 +80,8 @@ impl Judgement {
         for (old, new) in old.iter().zip(new) {
             let found = differences(old, new);
             let mut fresh = found.clone();
-            // Files and quorum outlast an action. Their difference belongs to the action that has caused it.
+            // Files and quorum outlast an action. Their difference belongs to the action that has
+            // caused it.
             fresh.retain(|one| !(is_about_cluster(one) && last.contains(one)));
             last = found;
             let place = format!("{cell}: {}", new.action);
@@ -132,7 +133,8 @@ fn is_about_cluster(difference: &str) -> bool {
     difference.starts_with("quorum.") || difference.starts_with("serving ")
 }
 
-/// Returns the patterns for the differences from one release. Each follows a line `RELEASE: REASON`, and is indented.
+/// Returns the patterns for the differences from one release. Each follows a line
+/// `RELEASE: REASON`, and is indented.
 fn entries<'a>(reasons: &'a str, release: &str) -> Result<Vec<Entry<'a>>> {
     let (mut entries, mut owner) = (Vec::new(), None);
     for line in reasons.lines().filter(|line| !line.starts_with('#')) {
@@ -182,7 +184,8 @@ mod tests {
         }
     }
 
-    /// Returns the failures of a table in which the first cell has these observations, and the others are equal.
+    /// Returns the failures of a table in which the first cell has these observations, and the
+    /// others are equal.
     fn failures(old: Observation, new: Option<Observation>, reasons: &str) -> Vec<String> {
         let (folder, cells) = (tempfile::tempdir().unwrap(), Cell::select(&[]).unwrap());
         let [earlier, later] = [("old", Some(old)), ("new", new)].map(|(release, first)| {

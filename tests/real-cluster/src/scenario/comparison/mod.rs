@@ -1,4 +1,5 @@
-//! Compares the behaviour of two releases on real corosync. `tests/released/comparison/README.md` explains the use.
+//! Compares the behaviour of two releases on real corosync. `tests/released/comparison/README.md`
+//! explains the use.
 //!
 //! ```text
 //! cell         the table: a situation and a task in each line
@@ -50,7 +51,8 @@ pub struct Run {
 }
 
 impl Run {
-    /// Observes each cell once. A cell fails only if it cannot be observed, and then has only a log.
+    /// Observes each cell once. A cell fails only if it cannot be observed, and then has only a
+    /// log.
     pub fn observe(&self, cells: &[Cell]) -> Result<Tally> {
         let (folder, report) = (RunFolder::new()?, Report::default());
         let queue = Mutex::new(cells.iter());

@@ -15,11 +15,13 @@ pub(super) struct Observation {
     pub(super) action: String,
     /// Values by their names, such as `exit` or `quorum.two_node`. Several machines give a list.
     pub(super) facts: BTreeMap<String, String>,
-    /// Whether two partitions have been quorate at once, although no confirmed option had overruled the quorum.
+    /// Whether two partitions have been quorate at once, although no confirmed option had overruled
+    /// the quorum.
     pub(super) is_split_brain: bool,
 }
 
-/// Directory with the observations of one release. Each cell has a file with a line of JSON for each action, and a log.
+/// Directory with the observations of one release. Each cell has a file with a line of JSON for
+/// each action, and a log.
 #[derive(Debug)]
 pub struct Record {
     folder: PathBuf,

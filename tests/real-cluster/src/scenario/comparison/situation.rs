@@ -47,7 +47,8 @@ pub(super) fn conf(cell: &Cell) -> Conf {
     }
 }
 
-/// Creates the situation, and runs `act` in it. `act` gets a shell command that sets the variables of the task.
+/// Creates the situation, and runs `act` in it. `act` gets a shell command that sets the variables
+/// of the task.
 pub(super) fn with<T>(
     cluster: &mut Cluster,
     cell: &Cell,
@@ -168,7 +169,8 @@ impl Servers {
 
 const STOP_ARBITER: &str = "systemctl stop corosync-qnetd";
 
-/// Starts one daemon after the other, because the C arbiter can forget one of several nodes that connect at once.
+/// Starts one daemon after the other, because the C arbiter can forget one of several nodes that
+/// connect at once.
 fn start_nodes(cluster: &mut Cluster, cell: &Cell) -> Result<()> {
     let ids = cluster.ids();
     for &id in &ids {
@@ -207,7 +209,8 @@ const THREE_ARBITERS: &str = "arbiter1\n   more_hosts: arbiter2,arbiter3\n   for
 const START_DEVICE: &str = "systemctl enable corosync-qdevice &&
     systemctl add-wants corosync.service corosync-qdevice.service && systemctl start corosync-qdevice";
 
-/// Starts Pacemaker with a fence device for each node, which is banned from its target, and a constraint with a pattern.
+/// Starts Pacemaker with a fence device for each node, which is banned from its target, and a
+/// constraint with a pattern.
 ///
 /// No request of a fence device is carried out, so the cluster stays in its situation.
 fn start_pacemaker(cluster: &mut Cluster) -> Result<Service<'_>> {
@@ -255,7 +258,8 @@ fn start_sbd<'a>(cluster: &'a Cluster, cell: &Cell) -> Result<Vec<Sbd<'a>>> {
     cell.acting_nodes().into_iter().map(start).collect()
 }
 
-/// Lets the user `nobody` reach the programs, and the socket of the daemon as with `local_socket_gid`.
+/// Lets the user `nobody` reach the programs, and the socket of the daemon as with
+/// `local_socket_gid`.
 fn admit_monitoring(cluster: &Cluster, host: &Host, plugin: &Path) -> Result<()> {
     let (programs, plugin) = (cluster.programs().ours.display(), plugin.display());
     let command = format!(

@@ -82,7 +82,8 @@ pub(super) const TASKS: [Task; 10] = [
     ),
 ];
 
-/// Has the first `join` of a cluster. A fault would stop `remove`, so this task does not meet every situation.
+/// Has the first `join` of a cluster. A fault would stop `remove`, so this task does not meet every
+/// situation.
 pub(super) const REJOIN: Task = on_nodes(
     "rejoin",
     &[

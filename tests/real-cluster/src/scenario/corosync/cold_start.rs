@@ -1,4 +1,5 @@
-//! Starts a device while corosync synchronises a new ring. Its registration must not abort corosync on another node.
+//! Starts a device while corosync synchronises a new ring. Its registration must not abort corosync
+//! on another node.
 
 use crate::clock::Moment;
 use crate::cluster::{Cluster, EVENT_TIMEOUT};
@@ -78,7 +79,8 @@ fn cold_starts(stage: &Stage<'_>, transport: Transport) -> Result<Outcome> {
     })
 }
 
-/// Starts corosync on both nodes, and lets them reach each other when both answer. Returns that time.
+/// Starts corosync on both nodes, and lets them reach each other when both answer. Returns that
+/// time.
 fn start_apart_and_heal(cluster: &mut Cluster) -> Result<Moment> {
     split(cluster, &[1], &[2])?;
     for id in cluster.ids() {

@@ -64,7 +64,8 @@ fn add(cluster: &mut Cluster, conf: &str, outcome: &mut Outcome) -> Result<()> {
         2,
         "ERROR    corosync has not loaded the quorum.device section",
     )?;
-    // Like `systemctl start`, this returns when the daemon is ready. That must not depend on the reload.
+    // Like `systemctl start`, this returns when the daemon is ready. That must not depend on the
+    // reload.
     let path = cluster
         .programs()
         .path(Side::Ours, Program::Qdevice)

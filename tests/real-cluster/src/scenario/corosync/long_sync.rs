@@ -1,4 +1,5 @@
-//! Synchronisations that last for seconds. corosync spins during them if a request waits on a connection that it has paused.
+//! Synchronisations that last for seconds. corosync spins during them if a request waits on a
+//! connection that it has paused.
 
 use crate::arbiters::Arbiters;
 use crate::clock::Moment;
@@ -77,7 +78,8 @@ fn cold_start(stage: &Stage<'_>) -> Result<Outcome> {
     stage.with_cluster(conf, |cluster, outcome| {
         cluster.configure_without(PRIORITY)?;
         let _arbiters = Arbiters::start(cluster, 3)?;
-        // The nodes meet after one of them has got the vote, which then ends their wait during the synchronisation.
+        // The nodes meet after one of them has got the vote, which then ends their wait during the
+        // synchronisation.
         let ids = cluster.ids();
         for (at, id) in ids.iter().enumerate().skip(1) {
             split(cluster, &ids[..at], &[*id])?;

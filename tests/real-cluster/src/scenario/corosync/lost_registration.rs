@@ -1,4 +1,5 @@
-//! votequorum loses a running daemon's device while the ring has no token, so a new registration gets no reply until the next ring.
+//! votequorum loses a running daemon's device while the ring has no token, so a new registration
+//! gets no reply until the next ring.
 
 use crate::clock::Moment;
 use crate::cluster::{Cluster, EVENT_TIMEOUT};

@@ -121,7 +121,8 @@ fn doctor_with_tls(stage: &Stage<'_>) -> Result<Outcome> {
 
         certificates.install_nodes(cluster, Some(&certificates.cluster))?;
         if stage.pairing.qdevice == Side::Ours {
-            // Our daemon may have loaded the wrong certificates meanwhile, and would connect with them.
+            // Our daemon may have loaded the wrong certificates meanwhile, and would connect with
+            // them.
             cluster.restart_qdevice(1, Duration::ZERO)?;
             // The vote outlasts a restart, so only the doctor shows the new connection.
             ends_with(cluster, 0)?;

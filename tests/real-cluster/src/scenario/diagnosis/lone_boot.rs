@@ -1,4 +1,5 @@
-//! Tests what `join` and `doctor` say about a node that boots alone despite `wait_for_all`, and the setting that they propose.
+//! Tests what `join` and `doctor` say about a node that boots alone despite `wait_for_all`, and the
+//! setting that they propose.
 
 use crate::cluster::EVENT_TIMEOUT;
 use crate::conf::{CLUSTER, Conf, Device, QNETD};

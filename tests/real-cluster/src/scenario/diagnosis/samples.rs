@@ -1,8 +1,9 @@
 //! Keeps the samples of the tools' output in the documents true.
 //!
-//! A sample is a code block whose first line is `MACHINE# COMMAND`, with the info string `console SITUATION`. The scenario
-//! brings a cluster with corosync's default times into each situation, and compares the output. With the environment variable
-//! `SAMPLES=write`, it replaces the samples that differ.
+//! A sample is a code block whose first line is `MACHINE# COMMAND`, with the info string
+//! `console SITUATION`. The scenario brings a cluster with corosync's default times into each
+//! situation, and compares the output. With the environment variable `SAMPLES=write`, it replaces
+//! the samples that differ.
 
 use super::cures::Machines;
 use crate::cluster::{EVENT_TIMEOUT, Place};
@@ -121,7 +122,8 @@ fn samples() -> Result<Vec<Sample>> {
     Ok(samples)
 }
 
-/// Waits until each command prints its sample, because the daemons need a moment to notice a situation.
+/// Waits until each command prints its sample, because the daemons need a moment to notice a
+/// situation.
 fn compare(machines: Machines<'_>, situation: &str) -> Result<()> {
     let writes = std::env::var_os("SAMPLES").is_some_and(|value| value == "write");
     if writes {
@@ -160,7 +162,8 @@ fn compare(machines: Machines<'_>, situation: &str) -> Result<()> {
     Ok(())
 }
 
-/// Replaces the words that differ from run to run: dates, times of day, ages, ring ids and numbers of decisions.
+/// Replaces the words that differ from run to run: dates, times of day, ages, ring ids and numbers
+/// of decisions.
 fn without_times(text: &str) -> Vec<&str> {
     let varies = |word: &str| {
         let number = word.trim_end_matches([':', '.', ',', ';', ')']);

@@ -54,7 +54,8 @@ fn corosync_killed(stage: &Stage<'_>) -> Result<Outcome> {
         let killed = Moment::now();
         let limit = match cluster.pairing().qdevice {
             Side::Ours => NOTICE_TIMEOUT,
-            // The C daemon notices as quickly, but a request to the dead corosync can then delay its exit by 2 s.
+            // The C daemon notices as quickly, but a request to the dead corosync can then delay
+            // its exit by 2 s.
             Side::C => EVENT_TIMEOUT,
         };
         let node = cluster.node_mut(1)?;

@@ -1,4 +1,5 @@
-//! Reboots of arbiters and nodes. A reboot of an arbiter is a kill here, because it trusts no state of an earlier boot.
+//! Reboots of arbiters and nodes. A reboot of an arbiter is a kill here, because it trusts no state
+//! of an earlier boot.
 
 use crate::arbiters::{Arbiters, Failure};
 use crate::clock::Moment;
@@ -135,7 +136,8 @@ fn rolling(stage: &Stage<'_>) -> Result<Outcome> {
             let mut arbiters = Arbiters::start(cluster, 3)?;
             cluster.start_cluster()?;
             wait_until_safe(cluster, 1)?;
-            // Each node leaves right after an arbiter has returned, which is when the vote is at risk.
+            // Each node leaves right after an arbiter has returned, which is when the vote is at
+            // risk.
             for (index, leaving, staying) in [(0, 1, 2), (1, 2, 1), (2, 1, 2)] {
                 let began = Moment::now();
                 arbiters.kill(index)?;
@@ -164,7 +166,8 @@ fn wait_until_safe(cluster: &Cluster, node: u32) -> Result<()> {
     Ok(())
 }
 
-/// Keeps the only arbiter off until node 2 has lost its quorum. Returns when that node has reconnected.
+/// Keeps the only arbiter off until node 2 has lost its quorum. Returns when that node has
+/// reconnected.
 fn reboot_arbiter(cluster: &mut Cluster) -> Result<()> {
     cluster.take_qnetd()?.kill()?;
     wait_for_no_quorum(cluster, &[2])?;

@@ -1,4 +1,5 @@
-//! Tests small faults after which the remaining node must stay quorate, and failures after which only one half may be.
+//! Tests small faults after which the remaining node must stay quorate, and failures after which
+//! only one half may be.
 
 use crate::clock::Moment;
 use crate::cluster::{Cluster, EVENT_TIMEOUT, Place};
@@ -70,7 +71,8 @@ pub(super) fn scenarios() -> Vec<Scenario> {
 
 const SHORT_HEARTBEAT: &str = "net_heartbeat_interval_max=3000";
 
-/// Lets a fault happen while node 1 is quorate only because of the device's vote. It must stay quorate.
+/// Lets a fault happen while node 1 is quorate only because of the device's vote. It must stay
+/// quorate.
 fn last_node(
     stage: &Stage<'_>,
     wait_for_all: WaitForAll,
@@ -162,8 +164,8 @@ fn add_outage(
 /// Time for which a membership change may interrupt the service.
 const SYNC: Duration = Duration::from_secs(5);
 
-/// Kills the qdevice with the vote, perhaps some time after it has lost qnetd. With our qnetd, two halves must never be
-/// quorate.
+/// Kills the qdevice with the vote, perhaps some time after it has lost qnetd. With our qnetd, two
+/// halves must never be quorate.
 fn holder_dies(
     stage: &Stage<'_>,
     options: &[&str],

@@ -35,7 +35,8 @@ fn restart(stage: &Stage<'_>, place: Place) -> Result<Outcome> {
             Place::Node(id) => (cluster.node(id)?.host(), cluster.node(id)?.qdevice()?),
             Place::Qnetd => (cluster.qnetd_host(), cluster.qnetd()?),
         };
-        // Like a thread that waits for a disk, a thread that strace delays keeps its process from exiting.
+        // Like a thread that waits for a disk, a thread that strace delays keeps its process from
+        // exiting.
         let (pid, delay) = (daemon.id().to_string(), "--inject=fsync:delay_enter=20s");
         let options = ["-fy", "--trace=fsync", delay, "-p", &pid];
         let strace = Daemon::start(host, "strace".as_ref(), &options)?;

@@ -1,4 +1,5 @@
-//! Two failures, one after the other, in each set-up. The table in docs/reference/arbiters.md has the results.
+//! Two failures, one after the other, in each set-up. The table in docs/reference/arbiters.md has
+//! the results.
 
 use crate::arbiters::Arbiters;
 use crate::cluster::{Cluster, EVENT_TIMEOUT, Place};
@@ -40,7 +41,8 @@ const SETUPS: [(Setup, [&[u32]; 3]); 5] = [
 
 const ALL: &[u32] = &[2, 3, 4];
 
-/// Time after each failure. Longer than every lease, and than corosync waits for a vote in a new ring.
+/// Time after each failure. Longer than every lease, and than corosync waits for a vote in a new
+/// ring.
 const OBSERVED: Duration = Duration::from_secs(45);
 
 /// Line in the log of corosync for every loss of quorum, however short.

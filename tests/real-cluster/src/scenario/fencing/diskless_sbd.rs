@@ -135,7 +135,8 @@ fn follow_doctor(stage: &Stage<'_>) -> Result<Outcome> {
     })
 }
 
-/// Starts sbd on every node. Replaces the fence device with the assumption that a lost node resets itself.
+/// Starts sbd on every node. Replaces the fence device with the assumption that a lost node resets
+/// itself.
 fn fence_with_sbd(
     service: &mut Service<'_>,
     setup: Setup,

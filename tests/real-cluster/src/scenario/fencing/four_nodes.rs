@@ -1,4 +1,5 @@
-//! Pacemaker on four nodes, of which the active one loses its network. The other three are quorate without the vote.
+//! Pacemaker on four nodes, of which the active one loses its network. The other three are quorate
+//! without the vote.
 
 use crate::clock::Moment;
 use crate::cluster::{Cluster, Place};
@@ -32,7 +33,8 @@ pub(super) fn scenarios() -> Vec<Scenario> {
 
 const ACTIVE: u32 = 4;
 
-/// `token` is the value in corosync.conf, to which corosync adds 650 ms for each of the third and the fourth node.
+/// `token` is the value in corosync.conf, to which corosync adds 650 ms for each of the third and
+/// the fourth node.
 fn outage(stage: &Stage<'_>, token: u64, length: Duration) -> Result<Outcome> {
     let conf = Conf {
         token: Duration::from_millis(token + 1_300),

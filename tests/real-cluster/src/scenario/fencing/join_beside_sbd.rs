@@ -1,4 +1,5 @@
-//! Runs `join` beside the real sbd, with the steps of docs/guide/cluster-tools.md. No healthy node may be reset.
+//! Runs `join` beside the real sbd, with the steps of docs/guide/cluster-tools.md. No healthy node
+//! may be reset.
 
 use crate::cluster::Cluster;
 use crate::conf::{CLUSTER, Conf, Device, QNETD};
@@ -53,7 +54,8 @@ pub(super) fn scenarios() -> Vec<Scenario> {
     ]
 }
 
-/// A timeout below the default `sync_timeout`, and the time after which an sbd with it would have reset its node.
+/// A timeout below the default `sync_timeout`, and the time after which an sbd with it would have
+/// reset its node.
 const SHORT: (u32, Duration) = (10, Duration::from_secs(16));
 /// The timeout of the guide, and that time for it.
 const LONG: (u32, Duration) = (35, Duration::from_secs(41));

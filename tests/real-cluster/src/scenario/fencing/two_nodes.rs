@@ -62,7 +62,8 @@ fn install_prefer_active(host: &Host) -> Result<()> {
     host.succeed("chmod", &["+x", PREFER_ACTIVE]).map(|_| ())
 }
 
-/// Starts the nodes with the service on node 2, which would lose a tie. Then turns on the heuristics by a reload.
+/// Starts the nodes with the service on node 2, which would lose a tie. Then turns on the
+/// heuristics by a reload.
 fn start_with_heuristics(cluster: &mut Cluster) -> Result<Service<'_>> {
     let mut service = Service::prepare(cluster, Resource::on(2))?;
     service.cluster().start_cluster()?;
@@ -157,7 +158,8 @@ fn failover(stage: &Stage<'_>) -> Result<Outcome> {
     })
 }
 
-/// Checks that a node whose last heuristics run found it passive raises no alert and logs no failure.
+/// Checks that a node whose last heuristics run found it passive raises no alert and logs no
+/// failure.
 fn check_passive_is_healthy(cluster: &Cluster, id: u32) -> Result<()> {
     let tool = |args: &[&str]| cluster.qdevice_tool(id, Side::Ours, args)?.success("tool");
     let run = tool(&["--heuristics"])?;
@@ -173,7 +175,8 @@ fn check_passive_is_healthy(cluster: &Cluster, id: u32) -> Result<()> {
     Ok(())
 }
 
-/// Checks `prefer-active` with a virtual machine as Proxmox VE starts it, on a host without Pacemaker.
+/// Checks `prefer-active` with a virtual machine as Proxmox VE starts it, on a host without
+/// Pacemaker.
 fn check_guests(host: &Host) -> Result<()> {
     install_prefer_active(host)?;
     let is_active = || Ok::<_, anyhow::Error>(host.run(PREFER_ACTIVE, &[])?.code == Some(0));

@@ -28,7 +28,8 @@ pub(super) fn scenarios() -> Vec<Scenario> {
     ]
 }
 
-/// Without a route, the kernel cannot send at all. It then counts its attempts instead of their time.
+/// Without a route, the kernel cannot send at all. It then counts its attempts instead of their
+/// time.
 fn missing_route(stage: &Stage<'_>) -> Result<Outcome> {
     if stage.pairing.qdevice == Side::C {
         // Whether a C node survives depends on the time of its last echo.

@@ -1,6 +1,7 @@
 //! Partial partitions: two nodes lose each other, but a third one still reaches both.
 //!
-//! corosync then forms one short-lived ring after another, and chance decides which of them complete.
+//! corosync then forms one short-lived ring after another, and chance decides which of them
+//! complete.
 
 use crate::clock::Moment;
 use crate::cluster::{Cluster, EVENT_TIMEOUT, Place};
@@ -88,7 +89,8 @@ fn between_two_and_three(nodes: u32) -> Fault {
     }
 }
 
-/// Returns one link of six and of eight nodes, every link of three and of four, and every node of two sites that loses the other site.
+/// Returns one link of six and of eight nodes, every link of three and of four, and every node of
+/// two sites that loses the other site.
 fn faults() -> Vec<Fault> {
     let mut faults = Vec::from([6, 8].map(between_two_and_three));
     for nodes in [3, 4] {
@@ -158,7 +160,8 @@ fn majority_resumes(stage: &Stage<'_>) -> Result<Outcome> {
         cluster.boot()?;
         let senders = Senders::start(cluster)?;
         let cut = split(cluster, &[2], &[3])?;
-        // The excluded node may claim quorum until the link is repaired: see docs/design/split-brain.md.
+        // The excluded node may claim quorum until the link is repaired: see
+        // docs/design/split-brain.md.
         cluster.votes().excuse_claims(PROXMOX_WATCHDOG * 2);
         interrupt::pause(PROXMOX_WATCHDOG)?;
         let pause = senders.longest_pause_of_majority(cluster, cut)?;
@@ -250,7 +253,8 @@ fn device_leaves_and_returns(stage: &Stage<'_>, transport: Transport) -> Result<
             log.contains("repair the network between the nodes"),
             "{log}"
         );
-        // An early registration would abort the corosync of a node that has not met the excluded one since its start.
+        // An early registration would abort the corosync of a node that has not met the excluded
+        // one since its start.
         let peer = if excluded == 2 { 3 } else { 2 };
         cluster.kill_node(peer)?;
         cluster.heal()?;

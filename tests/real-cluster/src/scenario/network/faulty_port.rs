@@ -1,4 +1,5 @@
-//! The network of node 1 works only now and then. The tie-breaker prefers that node, but healthy node 2 must keep its quorum.
+//! The network of node 1 works only now and then. The tie-breaker prefers that node, but healthy
+//! node 2 must keep its quorum.
 
 use crate::clock::Moment;
 use crate::cluster::{Cluster, Place};
@@ -77,7 +78,8 @@ fn lossy_port(stage: &Stage<'_>) -> Result<Outcome> {
     })
 }
 
-/// Returns how long both nodes may be quorate. The C programs hand the vote over too early (limit `c-arbiter`).
+/// Returns how long both nodes may be quorate. The C programs hand the vote over too early (limit
+/// `c-arbiter`).
 fn tolerated_overlap(stage: &Stage<'_>) -> Duration {
     if has_c(stage) {
         Duration::from_secs(60)

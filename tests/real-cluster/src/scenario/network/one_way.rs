@@ -1,6 +1,7 @@
 //! Faults in one direction, and the cut of the guide's drill, with corosync's default times.
 //!
-//! With udpu, a node that hears the other one without being heard keeps trying to merge, so each of its rings is short-lived.
+//! With udpu, a node that hears the other one without being heard keeps trying to merge, so each of
+//! its rings is short-lived.
 
 use crate::clock::Moment;
 use crate::cluster::{Cluster, EVENT_TIMEOUT, Place};
@@ -51,7 +52,8 @@ pub(super) fn scenarios() -> Vec<Scenario> {
         for transport in Transport::ALL {
             let play = only_ours(move |stage| with_two_nodes(stage, transport, play));
             let mut scenario = Scenario::new(format!("{name}-{transport}"), about, play);
-            // The short-lived rings last at most 0.6 s, so a daemon on an overloaded machine misses some of them.
+            // The short-lived rings last at most 0.6 s, so a daemon on an overloaded machine misses
+            // some of them.
             scenario.by_name_only = name.starts_with("one-way");
             scenarios.push(scenario);
         }
@@ -100,7 +102,8 @@ fn with_two_nodes(stage: &Stage<'_>, transport: Transport, play: Play) -> Result
 
 const LEASE: Duration = Duration::from_millis(11_200);
 
-/// Longest time from one short-lived ring to the next: `consensus` of 3.6 s, the next message of the other node, and a margin.
+/// Longest time from one short-lived ring to the next: `consensus` of 3.6 s, the next message of
+/// the other node, and a margin.
 const RING: Duration = Duration::from_secs(5);
 
 fn mute(cluster: &mut Cluster, outcome: &mut Outcome) -> Result<()> {

@@ -100,7 +100,8 @@ fn with_slow_link(
     })
 }
 
-/// Fails unless node 1 stays quorate at this round trip, for more than twice the timeout of votequorum.
+/// Fails unless node 1 stays quorate at this round trip, for more than twice the timeout of
+/// votequorum.
 fn stay_quorate(
     cluster: &Cluster,
     link: &SlowLink,
@@ -135,10 +136,12 @@ fn long_stalls(stage: &Stage<'_>) -> Result<Outcome> {
     })
 }
 
-/// Cuts node 1 off until TCP's own retransmissions would come too late for the lease. Fails if that costs the quorum.
+/// Cuts node 1 off until TCP's own retransmissions would come too late for the lease. Fails if that
+/// costs the quorum.
 ///
-/// The stall counts from the last echo, as the lease does. TCP retransmits about 10.1 and 11.2 s after it, and the lease ends at 11.2 s.
-/// So the time that a busy machine needs to set the packet filters must not add to the stall.
+/// The stall counts from the last echo, as the lease does. TCP retransmits about 10.1 and 11.2 s
+/// after it, and the lease ends at 11.2 s. So the time that a busy machine needs to set the packet
+/// filters must not add to the stall.
 fn long_stall(cluster: &Cluster) -> Result<Duration> {
     let path = (&[Place::Qnetd], &[Place::Node(1)]);
     let began = wait_for_echo(cluster)?;

@@ -1,7 +1,8 @@
 //! Changes the arbiters of a cluster at random while nodes, arbiters and the network fail.
 //!
-//! There must be no split brain. When all daemons run and reach all arbiters, one partition must serve, however
-//! the nodes are split and whatever change is unfinished. At the end, the nodes must agree on the last list.
+//! There must be no split brain. When all daemons run and reach all arbiters, one partition must
+//! serve, however the nodes are split and whatever change is unfinished. At the end, the nodes must
+//! agree on the last list.
 
 use super::faults::{Rings, cause_fault, restart_ended_qdevices, running_nodes, split};
 use crate::arbiters::{Arbiters, addresses, socket, wait_for_client};
@@ -100,7 +101,8 @@ fn arbiters_change(stage: &Stage<'_>) -> Result<Outcome> {
     })
 }
 
-/// Causes a fault. A broken link is soon repaired, because a node cannot reload its file until one of its rings completes.
+/// Causes a fault. A broken link is soon repaired, because a node cannot reload its file until one
+/// of its rings completes.
 fn cause_fault_that_allows_reloads(
     cluster: &mut Cluster,
     arbiters: &mut Arbiters,
@@ -198,7 +200,8 @@ impl List {
         cluster.note(format!("new list: {self}"));
     }
 
-    /// Loses a node and all arbiters in the list, and lets a new arbiter take over. The old ones return.
+    /// Loses a node and all arbiters in the list, and lets a new arbiter take over. The old ones
+    /// return.
     fn replace_lost_arbiters(
         &mut self,
         cluster: &mut Cluster,
@@ -230,7 +233,8 @@ impl List {
         for &index in &old {
             arbiters.start_again(cluster, index)?;
         }
-        // A node that reaches the old arbiters first does not hear of the new one: the limit `other-agreement`.
+        // A node that reaches the old arbiters first does not hear of the new one: the limit
+        // `other-agreement`.
         for &index in &old {
             wait_for_client(cluster, index, running[0])?;
         }
@@ -323,7 +327,8 @@ fn start_killed_nodes(cluster: &mut Cluster) -> Result<()> {
     Ok(())
 }
 
-/// Repairs all connections to the arbiters and perhaps splits the nodes. Waits until a partition serves.
+/// Repairs all connections to the arbiters and perhaps splits the nodes. Waits until a partition
+/// serves.
 fn time_to_service(cluster: &mut Cluster, rng: &mut SplitMix64) -> Result<Duration> {
     let all_run = running_nodes(cluster).len() == cluster.ids().len();
     if all_run && rng.below(3) > 0 {

@@ -179,7 +179,8 @@ fn cut_one_way(
     }
 }
 
-/// Cuts the links between a node and some of its peers. At least one link stays, unless there is only one.
+/// Cuts the links between a node and some of its peers. At least one link stays, unless there is
+/// only one.
 fn cut_some_links(cluster: &mut Cluster, id: u32, rng: &mut SplitMix64) -> Result<()> {
     let mut peers = cluster.ids();
     peers.retain(|peer| *peer != id);
@@ -208,7 +209,8 @@ fn split_with_arbiters(
     Ok(())
 }
 
-/// Repairs the network, then splits the nodes into two random groups and returns them. One may be empty.
+/// Repairs the network, then splits the nodes into two random groups and returns them. One may be
+/// empty.
 pub(super) fn split(cluster: &mut Cluster, rng: &mut SplitMix64) -> Result<[Vec<u32>; 2]> {
     cluster.heal()?;
     let ids = cluster.ids();

@@ -61,7 +61,8 @@ pub(super) fn scenarios() -> Vec<Scenario> {
     all
 }
 
-/// Returns a world in which a node needs the vote after two stops of the arbiter. Only the second stop ends.
+/// Returns a world in which a node needs the vote after two stops of the arbiter. Only the second
+/// stop ends.
 fn world_with_two_stops() -> Plan {
     let faults = [
         (10_000, u64::MAX, FaultKind::RestartServer),
@@ -77,7 +78,8 @@ fn world_with_two_stops() -> Plan {
     }
 }
 
-/// Returns the world of the seed. Without a seed, it is a random world that can be played in a few minutes.
+/// Returns the world of the seed. Without a seed, it is a random world that can be played in a few
+/// minutes.
 fn chosen_world(stage: &Stage<'_>) -> Result<Plan> {
     if let Some(seed) = stage.random.seed {
         return Ok(Plan::with_administration(seed));

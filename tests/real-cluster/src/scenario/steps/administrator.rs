@@ -60,9 +60,11 @@ pub(in crate::scenario) fn script(cluster: &Cluster, command: &str) -> String {
     format!("PATH=/run/bin:'{ours}':$PATH; cd /etc/corosync; {command}")
 }
 
-/// Runs a shell command that must succeed, on a host that seems to have systemd. Returns its output.
+/// Runs a shell command that must succeed, on a host that seems to have systemd. Returns its
+/// output.
 ///
-/// A stand-in for `systemctl` starts and stops the daemons, so the cluster does not know those that the command starts.
+/// A stand-in for `systemctl` starts and stops the daemons, so the cluster does not know those that
+/// the command starts.
 pub(in crate::scenario) fn run_tool(
     cluster: &Cluster,
     host: &Host,
@@ -83,7 +85,8 @@ fn install_systemctl(cluster: &Cluster, host: &Host) -> Result<()> {
     Ok(())
 }
 
-/// Like [`run_tool`], for `token`. If it must create a CA, its random search for RSA keys competes with all other clusters.
+/// Like [`run_tool`], for `token`. If it must create a CA, its random search for RSA keys competes
+/// with all other clusters.
 pub(in crate::scenario) fn run_token(
     cluster: &Cluster,
     host: &Host,
@@ -198,7 +201,8 @@ pub(in crate::scenario) fn enrol_two_nodes(cluster: &Cluster) -> Result<()> {
     shell(cluster, cluster.node(2)?.host(), &copy).map(drop)
 }
 
-/// Waits until the vote has had time to pass to another partition. Fails if two partitions have been quorate at once.
+/// Waits until the vote has had time to pass to another partition. Fails if two partitions have
+/// been quorate at once.
 pub(in crate::scenario) fn watch_for_split_brain(cluster: &Cluster) -> Result<()> {
     // Longer than a lease and the wait of a server for a silent node, with a timeout of 5 s.
     interrupt::pause(Duration::from_secs(12))?;

@@ -28,7 +28,8 @@ pub(in crate::scenario) fn wait_for_finding(
     })
 }
 
-/// Fails unless the doctor prints `finding` and exits with `exit_code`. Also checks the exit code with `--json`.
+/// Fails unless the doctor prints `finding` and exits with `exit_code`. Also checks the exit code
+/// with `--json`.
 pub(in crate::scenario) fn finds(cluster: &Cluster, exit_code: i32, finding: &str) -> Result<()> {
     let output = examine(cluster, &["--doctor"])?;
     let is_found = output.stdout.lines().any(|line| line.starts_with(finding));

@@ -29,7 +29,8 @@ fn places(nodes: &[u32]) -> Vec<Place> {
     nodes.iter().copied().map(Place::Node).collect()
 }
 
-/// Waits until exactly these nodes form a partition that is in service. Says nothing about other nodes.
+/// Waits until exactly these nodes form a partition that is in service. Says nothing about other
+/// nodes.
 pub(in crate::scenario) fn wait_for_service(cluster: &Cluster, nodes: &[u32]) -> Result<Moment> {
     let goal = format!("{nodes:?} are a quorate partition");
     cluster.votes().settle(&goal, EVENT_TIMEOUT, |now| {
@@ -95,8 +96,8 @@ pub(in crate::scenario) fn wait_for_connection(cluster: &Cluster, node: u32) -> 
 
 /// Waits until the arbiter has given up a lost node and has passed on its vote, if it ever does.
 ///
-/// It waits 1.5 heartbeats for a silent node, and four more if that node may keep its vote under `wait_for_all`. A heartbeat
-/// is 0.8 times the timeout.
+/// It waits 1.5 heartbeats for a silent node, and four more if that node may keep its vote under
+/// `wait_for_all`. A heartbeat is 0.8 times the timeout.
 pub(in crate::scenario) fn outlast_handover(cluster: &Cluster) -> Result<()> {
     let timeouts = match cluster.conf().wait_for_all {
         WaitForAll::No => 2,
@@ -105,7 +106,8 @@ pub(in crate::scenario) fn outlast_handover(cluster: &Cluster) -> Result<()> {
     interrupt::pause(cluster.conf().device.timeout * timeouts)
 }
 
-/// Waits until an absent node must have lost its quorum. With `lms` and `wait_for_all`, the vote then needs no lease.
+/// Waits until an absent node must have lost its quorum. With `lms` and `wait_for_all`, the vote
+/// then needs no lease.
 pub(in crate::scenario) fn outlast_old_quorum(cluster: &Cluster) -> Result<()> {
     let conf = cluster.conf();
     interrupt::pause(conf.token * 3 + conf.device.sync_timeout)
@@ -161,7 +163,8 @@ pub(in crate::scenario) fn conf_with_wait_for_all(nodes: u32, algorithm: Algorit
 
 /// Runs `act` with a new cluster, and fails if there was a split brain.
 ///
-/// Random faults can combine into two listed limits, which are reported by name if they stay within their bounds.
+/// Random faults can combine into two listed limits, which are reported by name if they stay within
+/// their bounds.
 pub(in crate::scenario) fn with_random_faults(
     stage: &Stage<'_>,
     conf: Conf,

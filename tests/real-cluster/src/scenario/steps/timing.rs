@@ -39,7 +39,8 @@ pub(in crate::scenario) fn time_without_quorum(
     time_without(QuorumStatus::in_service, cluster, node, began)
 }
 
-/// Returns the total time since `began` during which a node told its applications "not quorate". A forming ring does not count.
+/// Returns the total time since `began` during which a node told its applications "not quorate". A
+/// forming ring does not count.
 pub(in crate::scenario) fn time_inquorate(cluster: &Cluster, node: u32, began: Moment) -> Duration {
     time_without(QuorumStatus::claims_quorum, cluster, node, began)
 }

@@ -1,6 +1,7 @@
 //! Tests nodes that expect different numbers of votes.
 //!
-//! If corosync.conf has `votes` for the device, a corosync that has just started leaves them out of its expected votes.
+//! If corosync.conf has `votes` for the device, a corosync that has just started leaves them out of
+//! its expected votes.
 
 use crate::clock::Moment;
 use crate::cluster::{Cluster, Place};
@@ -60,7 +61,8 @@ fn lms(nodes: u32, votes: Option<u32>) -> Conf {
     Conf::of_nodes(nodes, device)
 }
 
-/// The old nodes are quorate without the device, with two of three votes. The new one would be with three of five.
+/// The old nodes are quorate without the device, with two of three votes. The new one would be with
+/// three of five.
 fn new_node(stage: &Stage<'_>) -> Result<Outcome> {
     stage.with_cluster(lms(2, None), |cluster, _| {
         cluster.boot()?;
@@ -80,7 +82,8 @@ fn new_node(stage: &Stage<'_>) -> Result<Outcome> {
     })
 }
 
-/// Nodes 2 and 3 are quorate with two of three votes. Node 1 would be too, with the vote of the device.
+/// Nodes 2 and 3 are quorate with two of three votes. Node 1 would be too, with the vote of the
+/// device.
 fn too_few(stage: &Stage<'_>) -> Result<Outcome> {
     stage.with_cluster(lms(3, Some(1)), |cluster, _| {
         boot_apart(cluster)?;
@@ -121,7 +124,8 @@ fn boot_apart(cluster: &mut Cluster) -> Result<()> {
     wait_for_connection(cluster, 1)
 }
 
-/// votequorum adopts the expected votes of the quorate partition, but sends no notification about them.
+/// votequorum adopts the expected votes of the quorate partition, but sends no notification about
+/// them.
 fn reboot(stage: &Stage<'_>) -> Result<Outcome> {
     stage.with_cluster(Conf::of_nodes(2, Device::default()), |cluster, _| {
         let setting = format!("net_adaptive_heartbeat_interval={SHORT_HEARTBEAT}");

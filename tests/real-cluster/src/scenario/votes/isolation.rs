@@ -57,7 +57,8 @@ pub(super) fn isolate(stage: &Stage<'_>) -> Result<Outcome> {
     isolate_with(stage, "auto", Duration::from_secs(15))
 }
 
-/// Like [`isolate`]. Our qdevice has this short `heartbeat`, and node 2 must then be quorate within `limit`.
+/// Like [`isolate`]. Our qdevice has this short `heartbeat`, and node 2 must then be quorate within
+/// `limit`.
 fn isolate_with(stage: &Stage<'_>, heartbeat: &str, limit: Duration) -> Result<Outcome> {
     let device = Device::with_default_times();
     stage.with_cluster(Conf::of_nodes(2, device), |cluster, outcome| {
@@ -94,8 +95,9 @@ fn isolate_with(stage: &Stage<'_>, heartbeat: &str, limit: Duration) -> Result<O
     })
 }
 
-/// The three other nodes need no vote, so they serve at once. Node 4 cannot tell this from a short outage of the whole
-/// network, so it claims its old quorum until its lease ends. That is a limit in docs/design/split-brain.md.
+/// The three other nodes need no vote, so they serve at once. Node 4 cannot tell this from a short
+/// outage of the whole network, so it claims its old quorum until its lease ends. That is a limit
+/// in docs/design/split-brain.md.
 fn minority(stage: &Stage<'_>) -> Result<Outcome> {
     stage.with_cluster(Conf::of_nodes(4, Device::default()), |cluster, _| {
         cluster.boot()?;
@@ -109,7 +111,8 @@ fn minority(stage: &Stage<'_>) -> Result<Outcome> {
     })
 }
 
-/// corosync does not expect the vote of the device until all nodes have met, so two of three nodes need no arbiter.
+/// corosync does not expect the vote of the device until all nodes have met, so two of three nodes
+/// need no arbiter.
 fn minority_of_three(stage: &Stage<'_>) -> Result<Outcome> {
     let conf = Conf::of_nodes(3, Device::with_default_times());
     with_random_faults(stage, conf, |cluster, _| {

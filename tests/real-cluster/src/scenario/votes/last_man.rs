@@ -89,7 +89,8 @@ fn halves(
         cluster.boot()?;
         let cut = cluster.cut(&winner.map(Place::Node), &loser.map(Place::Node))?;
         let won = match (cluster.pairing().qnetd, tie_breaker) {
-            // The C qnetd gives the vote only to the tie-breaker node itself, not to the rest of its partition.
+            // The C qnetd gives the vote only to the tie-breaker node itself, not to the rest of
+            // its partition.
             (Side::C, TieBreaker::Node(NodeId(named))) => {
                 let (with, without): (Vec<u32>, Vec<u32>) =
                     cluster.ids().into_iter().partition(|&id| id == named);
@@ -115,8 +116,8 @@ fn split_and_survive(stage: &Stage<'_>) -> Result<Outcome> {
             "favourite in",
             wait_for_quorum(cluster, &[2], &[2], &[1])?.since(cut),
         );
-        // The server must assume that the killed node may still cast its vote: a C client keeps it until the
-        // membership changes.
+        // The server must assume that the killed node may still cast its vote: a C client keeps it
+        // until the membership changes.
         let killed = cluster.kill_node(2)?;
         wait_for_no_vote(cluster, 1)?;
         if cluster.pairing().qnetd == Side::Ours && cluster.pairing().qdevice == Side::Ours {

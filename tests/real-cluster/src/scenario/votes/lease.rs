@@ -21,7 +21,8 @@ pub(super) fn scenarios() -> Vec<Scenario> {
             "the last of two nodes keeps the vote while its connection to qnetd stalls for 7 s, twice",
             |stage| match stage.pairing.qdevice {
                 Side::Ours => stalls(stage, 2),
-                // The C qdevice may lose its vote in such a stall. `twenty-stalls` measures for how long.
+                // The C qdevice may lose its vote in such a stall. `twenty-stalls` measures for how
+                // long.
                 Side::C => Ok(Outcome::LEFT_OUT),
             },
         ),
@@ -144,8 +145,9 @@ fn stalls(stage: &Stage<'_>, count: u32) -> Result<Outcome> {
         let began = Moment::now();
         for _ in 0..count {
             interrupt::pause(heartbeat.mul_f64(random_fraction()))?;
-            // `cut` first drops the packets to qnetd. In the other order a reply of a C qnetd could be lost
-            // between the two commands. Its TCP would then retransmit with growing delays and prolong the stall.
+            // `cut` first drops the packets to qnetd. In the other order a reply of a C qnetd could
+            // be lost between the two commands. Its TCP would then retransmit with growing delays
+            // and prolong the stall.
             let path = (&[Place::Qnetd], &[Place::Node(1)]);
             cluster.cut(path.0, path.1)?;
             interrupt::pause(STALL)?;

@@ -1,4 +1,5 @@
-//! Tests that the half that serves keeps the vote, and that the other half gets it only when the first has lost its quorum.
+//! Tests that the half that serves keeps the vote, and that the other half gets it only when the
+//! first has lost its quorum.
 
 use crate::clock::Moment;
 use crate::cluster::{Cluster, EVENT_TIMEOUT, Place};
@@ -203,7 +204,8 @@ fn corosync_leaves(stage: &Stage<'_>) -> Result<Outcome> {
     })
 }
 
-/// The ring of the losers forms only after `sync_timeout`. A winner that waited so long would never become quorate again.
+/// The ring of the losers forms only after `sync_timeout`. A winner that waited so long would never
+/// become quorate again.
 fn loser_is_stuck(stage: &Stage<'_>) -> Result<Outcome> {
     let conf = Conf {
         wait_for_all: WaitForAll::Yes,

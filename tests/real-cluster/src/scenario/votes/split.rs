@@ -83,7 +83,8 @@ fn break_evenly(cluster: &Cluster, tie: Tie, outcome: &mut Outcome) -> Result<()
     check_text(cluster, tie.favourite, tie.other)
 }
 
-/// Checks the line about the vote in `corosync-quorumtool`, unless this corosync is too old to show one.
+/// Checks the line about the vote in `corosync-quorumtool`, unless this corosync is too old to show
+/// one.
 fn check_text(cluster: &Cluster, winner: [u32; 2], loser: [u32; 2]) -> Result<()> {
     // The exit code is not 0 on a node without quorum.
     let tool = |node, option| -> Result<String> {
@@ -116,8 +117,8 @@ fn come_back(cluster: &Cluster, tie: Tie, outcome: &mut Outcome) -> Result<()> {
     outcome.add("other in", won.since(cut));
     let back = match cluster.pairing().qnetd {
         Side::Ours => cluster.join(&favourite, &[Place::Qnetd])?,
-        // If the second node connects before the first has confirmed its NACK, the C arbiter never sends the first one its ACK
-        // (Q19 in tests/differences.md).
+        // If the second node connects before the first has confirmed its NACK, the C arbiter never
+        // sends the first one its ACK (Q19 in tests/differences.md).
         Side::C => {
             cluster.join(&favourite[..1], &[Place::Qnetd])?;
             wait_until_listed(cluster, 3)?;
@@ -150,7 +151,8 @@ fn wait_until_listed(cluster: &Cluster, nodes: usize) -> Result<()> {
     })
 }
 
-/// Waits until one half is quorate with the device's vote and the other is not. Returns the time at which that began.
+/// Waits until one half is quorate with the device's vote and the other is not. Returns the time at
+/// which that began.
 fn wait_for_winner(cluster: &Cluster, winner: [u32; 2], loser: [u32; 2]) -> Result<Moment> {
     let goal = format!("nodes {winner:?} are quorate with three votes, nodes {loser:?} are not");
     cluster.votes().settle(&goal, EVENT_TIMEOUT, |now| {

@@ -1,6 +1,8 @@
-//! Measures how long a node claims quorum if its qdevice hangs or is killed, and the nodes then split.
+//! Measures how long a node claims quorum if its qdevice hangs or is killed, and the nodes then
+//! split.
 //!
-//! votequorum waits for the device in the new ring for `sync_timeout`. Until then the node keeps its old quorum.
+//! votequorum waits for the device in the new ring for `sync_timeout`. Until then the node keeps
+//! its old quorum.
 
 use super::lease::Failure;
 use crate::conf::{Conf, Device};

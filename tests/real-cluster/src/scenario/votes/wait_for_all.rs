@@ -1,4 +1,5 @@
-//! Tests `wait_for_all`: it must neither cause split brain, nor stop the only partition that can serve.
+//! Tests `wait_for_all`: it must neither cause split brain, nor stop the only partition that can
+//! serve.
 
 use crate::clock::Moment;
 use crate::cluster::{EVENT_TIMEOUT, Place};
@@ -51,7 +52,8 @@ pub(super) fn scenarios() -> Vec<Scenario> {
     ]
 }
 
-/// votequorum reads `wait_for_all` only at its start. So node 2 can use the vote, although cmap has the key.
+/// votequorum reads `wait_for_all` only at its start. So node 2 can use the vote, although cmap has
+/// the key.
 fn reloaded(stage: &Stage<'_>) -> Result<Outcome> {
     let at_start = Conf {
         wait_for_all: WaitForAll::No,
@@ -81,8 +83,8 @@ fn reloaded(stage: &Stage<'_>) -> Result<Outcome> {
     })
 }
 
-/// With `votes` in the file, a corosync that has just started expects only two votes. Its own and that of the device are
-/// then "all".
+/// With `votes` in the file, a corosync that has just started expects only two votes. Its own and
+/// that of the device are then "all".
 fn boots_apart(stage: &Stage<'_>) -> Result<Outcome> {
     let mut conf = conf_with_wait_for_all(2, Algorithm::Lms);
     conf.device.votes = Some(1);
@@ -100,7 +102,8 @@ fn boots_apart(stage: &Stage<'_>) -> Result<Outcome> {
     })
 }
 
-/// Node 1 loses the arbiter while its ring forms. It must not wait for the arbiter for longer than its lease.
+/// Node 1 loses the arbiter while its ring forms. It must not wait for the arbiter for longer than
+/// its lease.
 fn isolated(stage: &Stage<'_>) -> Result<Outcome> {
     stage.with_cluster(
         conf_with_wait_for_all(2, Algorithm::FfSplit),
@@ -131,7 +134,8 @@ fn reconnects(stage: &Stage<'_>) -> Result<Outcome> {
     })
 }
 
-/// Node 1 gets the vote from an arbiter that has forgotten node 2. It must not keep that vote, because node 2 ends its wait.
+/// Node 1 gets the vote from an arbiter that has forgotten node 2. It must not keep that vote,
+/// because node 2 ends its wait.
 fn late_node(stage: &Stage<'_>) -> Result<Outcome> {
     // A longer token timeout makes the delay of node 1 certain.
     let late = Conf {
@@ -173,7 +177,8 @@ fn late_node(stage: &Stage<'_>) -> Result<Outcome> {
     )
 }
 
-/// Nodes 3 and 4 wait for all nodes. They must not get the vote, although more of them are connected.
+/// Nodes 3 and 4 wait for all nodes. They must not get the vote, although more of them are
+/// connected.
 fn half(stage: &Stage<'_>) -> Result<Outcome> {
     stage.with_cluster(
         conf_with_wait_for_all(4, Algorithm::FfSplit),

@@ -203,8 +203,8 @@ fn wait_for(log: &Path, words: &str) -> Result<()> {
     })
 }
 
-/// Kills both daemons if they run. The C qdevice must be killed, because it ignores a normal stop while it waits to
-/// reconnect.
+/// Kills both daemons if they run. The C qdevice must be killed, because it ignores a normal stop
+/// while it waits to reconnect.
 fn stop(cluster: &mut Cluster) -> Result<()> {
     if cluster.node(1)?.qdevice().is_ok() {
         cluster.node_mut(1)?.take_qdevice()?.kill()?;

@@ -168,8 +168,8 @@ fn fail_without_database(cluster: &mut Cluster) -> Result<()> {
     Ok(())
 }
 
-/// Checks that the server closes the connection of a node and withdraws its vote when the node's certificate is
-/// revoked.
+/// Checks that the server closes the connection of a node and withdraws its vote when the node's
+/// certificate is revoked.
 fn revoke(cluster: &mut Cluster, certificates: &TestCertificates) -> Result<()> {
     stop(cluster)?;
     certificates.install_server(cluster, &certificates.server)?;
@@ -191,7 +191,8 @@ fn revoke(cluster: &mut Cluster, certificates: &TestCertificates) -> Result<()> 
     Ok(())
 }
 
-/// Checks that the handshake fails without a common TLS version, and that both logs name the reason.
+/// Checks that the handshake fails without a common TLS version, and that both logs name the
+/// reason.
 fn reject_without_common_version(cluster: &mut Cluster) -> Result<()> {
     stop(cluster)?;
     fs::remove_file(cluster.qnetd_host().outside(SERVER_DB)?.join("revoked.txt"))?;

@@ -325,7 +325,8 @@ fn fast_flapping(site: &mut Site<'_>) -> Result<()> {
     site.wait_until_safe()
 }
 
-/// Each outage, and each pause, lasts long enough for a mail of its own. The arbiter needs 31 s to notice, confirm and group an outage.
+/// Each outage, and each pause, lasts long enough for a mail of its own. The arbiter needs 31 s to
+/// notice, confirm and group an outage.
 fn slow_flapping(site: &mut Site<'_>) -> Result<()> {
     flap(site, 6, 35, 20)?;
     let [own, other] =

@@ -155,7 +155,8 @@ impl<'a> Site<'a> {
         self.expect_last(place, MAILBOX, fields)
     }
 
-    /// Waits until the last event about the health of a host has these fields, whether or not it is mailed.
+    /// Waits until the last event about the health of a host has these fields, whether or not it is
+    /// mailed.
     pub(super) fn expect_event(&self, place: Place, fields: &Value) -> Result<()> {
         self.expect_last(place, EVENTS, fields)
     }
@@ -208,7 +209,8 @@ impl<'a> Site<'a> {
             .collect())
     }
 
-    /// Omits mails that only report a restart, because the speed of the boot decides whether it shares a mail with the all-clear.
+    /// Omits mails that only report a restart, because the speed of the boot decides whether it
+    /// shares a mail with the all-clear.
     pub(super) fn new_subjects(&self) -> Result<Vec<Vec<String>>> {
         let mut all = Vec::new();
         for (place, checked) in HOSTS.into_iter().zip(self.checked) {
@@ -221,7 +223,8 @@ impl<'a> Site<'a> {
         Ok(all)
     }
 
-    /// Waits until n1, n2 and the arbiter have sent exactly the mails with these words in their subjects.
+    /// Waits until n1, n2 and the arbiter have sent exactly the mails with these words in their
+    /// subjects.
     pub(super) fn expect_mails(&mut self, seconds: u64, expected: [&[&str]; 3]) -> Result<()> {
         let matches = |(subjects, words): (&Vec<String>, &[&str])| {
             subjects.len() == words.len()

@@ -55,7 +55,8 @@ impl Reader<'_> {
         Ok(())
     }
 
-    /// Does the step with which `rest` begins. Returns whether there is one. `output` is that of the last command.
+    /// Does the step with which `rest` begins. Returns whether there is one. `output` is that of
+    /// the last command.
     fn act(&self, before: &str, rest: &str, output: &mut String) -> Result<bool> {
         let machines = self.machines;
         for line in self.lines {
@@ -159,7 +160,8 @@ impl Reader<'_> {
                 command = command.replace(placeholder, value);
             }
         }
-        // The hosts of the test bed have the name of the real machine. The output of the command explains this option.
+        // The hosts of the test bed have the name of the real machine. The output of the command
+        // explains this option.
         if command.starts_with("corosync-qnetd-tool token") && !command.contains("--host") {
             command += " --host arbiter";
         }

@@ -1,4 +1,5 @@
-//! Lets each source of the tools hang in turn. They must answer in time, and show what the daemon knows.
+//! Lets each source of the tools hang in turn. They must answer in time, and show what the daemon
+//! knows.
 
 use super::machines::{Machines, PRIVATE_ETC};
 use super::status::{
@@ -184,7 +185,8 @@ impl Trial<'_> {
         ] {
             self.machines
                 .run(machine, &format!("kill -STOP $(cat /run/{file}.pid)"))?;
-            // This comes first: when the vote of the daemon has expired, `wait` gives that as its reason.
+            // This comes first: when the vote of the daemon has expired, `wait` gives that as its
+            // reason.
             if daemon == "corosync-qdevice" {
                 let wait = "timeout 30 corosync-qdevice-tool wait --safe 1 || echo status $?";
                 let words = ["corosync-qdevice is not reporting its status", "status 1\n"];
@@ -274,7 +276,8 @@ impl Trial<'_> {
         Ok(())
     }
 
-    /// Returns the output and the duration of a command. The host measures it, because entering the host takes time too.
+    /// Returns the output and the duration of a command. The host measures it, because entering the
+    /// host takes time too.
     fn timed(&self, machine: &str, command: &str) -> Result<(String, Duration)> {
         let script = format!(
             "start=$(date +%s%N); {HANGING} {command} || true; echo @$(($(date +%s%N) - start))"

@@ -15,7 +15,8 @@ use std::time::Duration;
 pub(in crate::scenario) struct Machines<'a>(pub(in crate::scenario) &'a Cluster);
 
 impl<'a> Machines<'a> {
-    /// Starts corosync without a device, and lets all nodes join the server with the name `arbiter`.
+    /// Starts corosync without a device, and lets all nodes join the server with the name
+    /// `arbiter`.
     pub(in crate::scenario) fn set_up(cluster: &'a Cluster) -> Result<Self> {
         let machines = Self(cluster);
         machines.run("nodes", &machines.prepare_join()?)?;
@@ -23,7 +24,8 @@ impl<'a> Machines<'a> {
         Ok(machines)
     }
 
-    /// Starts corosync without a device, and the server. Returns the command with which a node joins.
+    /// Starts corosync without a device, and the server. Returns the command with which a node
+    /// joins.
     pub(super) fn prepare_join(self) -> Result<String> {
         let (machines, cluster) = (self, self.0);
         let device = cluster.conf().device.to_string();
@@ -59,7 +61,8 @@ impl<'a> Machines<'a> {
         ))
     }
 
-    /// Runs a shell command that must succeed, in `/etc/corosync`. Returns the output of the last machine.
+    /// Runs a shell command that must succeed, in `/etc/corosync`. Returns the output of the last
+    /// machine.
     ///
     /// The variables `N1`, `N2` and `SERVER` lead to that directory of each machine.
     pub(in crate::scenario) fn run(self, machines: &str, command: &str) -> Result<String> {
@@ -114,7 +117,8 @@ impl<'a> Machines<'a> {
         Ok(findings)
     }
 
-    /// Waits until `select` returns something for the problems of a machine. An error lists the last problems.
+    /// Waits until `select` returns something for the problems of a machine. An error lists the
+    /// last problems.
     pub(super) fn until<T>(
         self,
         machine: &str,
@@ -133,7 +137,8 @@ impl<'a> Machines<'a> {
         found.with_context(|| format!("the doctor of {machine} says: {last:#?}"))
     }
 
-    /// Waits until no node has a problem, except that the many faults of a scenario have made it unstable.
+    /// Waits until no node has a problem, except that the many faults of a scenario have made it
+    /// unstable.
     pub(in crate::scenario) fn until_healthy(self) -> Result<()> {
         for id in self.0.ids() {
             self.until(&format!("n{id}"), "no problem", |problems| {

@@ -31,7 +31,8 @@ use libqdevice::report::Code;
 use libqdevice::report::checks::Finding;
 use list::{Entry, Line};
 
-/// Name and number of nodes of each group of situations. Only the first one runs in the usual suites.
+/// Name and number of nodes of each group of situations. Only the first one runs in the usual
+/// suites.
 const GROUPS: [(&str, u32); 8] = [
     ("usual", 2),
     ("device", 2),
@@ -140,7 +141,8 @@ fn other_user_is_told_to_be_root(machines: Machines<'_>) -> Result<()> {
         ("n1", "corosync-qdevice-tool corosync-qdevice-net-certutil"),
         ("server", "corosync-qnetd-tool corosync-qnetd-certutil"),
     ] {
-        // The packages give these directories such modes. The user may not reach the build folder either.
+        // The packages give these directories such modes. The user may not reach the build folder
+        // either.
         let prepare = format!(
             "chmod o= /run/corosync-q* $(find . -name nssdb); mkdir /run/copy; for one in {programs}; do cp $(command -v $one) /run/copy; done"
         );

@@ -1,4 +1,5 @@
-//! Asks `status`, its JSON, `wait --safe`, the doctor, the metrics and Nagios in the same states. They must agree.
+//! Asks `status`, its JSON, `wait --safe`, the doctor, the metrics and Nagios in the same states.
+//! They must agree.
 
 use super::machines::{Machines, PRIVATE_ETC};
 use super::status::{

@@ -140,7 +140,8 @@ fn too_many_votes(machines: Machines<'_>) -> Result<()> {
     lose_first_node_beside_vote(machines)
 }
 
-/// Stops node 1 of a cluster that does not survive that. The server must have promised only its own vote, and keep that promise.
+/// Stops node 1 of a cluster that does not survive that. The server must have promised only its own
+/// vote, and keep that promise.
 pub(super) fn lose_first_node_beside_vote(machines: Machines<'_>) -> Result<()> {
     let ask_node = "To see whether a cluster would survive a failure, run corosync-qdevice-tool status on its nodes.";
     let status = server_says(machines, &[KEEPS_VOTE, ask_node])?;

@@ -93,7 +93,8 @@ impl Answer {
     };
 }
 
-/// Waits until every outlet of a node gives this answer. `status`, `doctor`, `wait --safe` and Nagios must have the reasons.
+/// Waits until every outlet of a node gives this answer. `status`, `doctor`, `wait --safe` and
+/// Nagios must have the reasons.
 ///
 /// The commands get more time than usual, because the machine of a test may be busy.
 pub(super) fn all_say(
@@ -174,7 +175,8 @@ pub(super) fn server_says(machines: Machines<'_>, words: &[&str]) -> Result<Stri
     until_printed(machines, "server", "corosync-qnetd-tool status", words)
 }
 
-/// Waits until the output of a command has all these words, whatever its exit status. Returns the output.
+/// Waits until the output of a command has all these words, whatever its exit status. Returns the
+/// output.
 pub(super) fn until_printed(
     machines: Machines<'_>,
     machine: &str,

@@ -1,4 +1,5 @@
-//! Verdicts that warn of split brain: the split that they name, the fix, and the same split after the fix.
+//! Verdicts that warn of split brain: the split that they name, the fix, and the same split after
+//! the fix.
 
 use super::follow::Reader;
 use super::list::Line;
@@ -239,7 +240,8 @@ fn with_quorum_keys(text: &str, printed: &str) -> String {
     String::from_utf8_lossy(&conf.bytes()).into_owned()
 }
 
-/// Splits the cluster, and kills the device that has the vote. Returns for how long both nodes were quorate.
+/// Splits the cluster, and kills the device that has the vote. Returns for how long both nodes were
+/// quorate.
 fn kill_holder(machines: Machines<'_>) -> Result<Duration> {
     let cluster = machines.0;
     let before = total_overlap(cluster);

@@ -1,4 +1,5 @@
-//! Verdicts about a file that differs from the running corosync: the reboot that they name, and the fix.
+//! Verdicts about a file that differs from the running corosync: the reboot that they name, and the
+//! fix.
 
 use super::follow::Reader;
 use super::machines::{Machines, PRIVATE_ETC};

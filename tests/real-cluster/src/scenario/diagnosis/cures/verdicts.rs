@@ -1,4 +1,5 @@
-//! Situations in which `status` has been wrong: its verdict, the failure that the verdict names, and the fix.
+//! Situations in which `status` has been wrong: its verdict, the failure that the verdict names,
+//! and the fix.
 
 use super::follow::Reader;
 use super::list::Line;

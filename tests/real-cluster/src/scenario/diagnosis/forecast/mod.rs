@@ -1,4 +1,5 @@
-//! Compares `corosync-qdevice-tool forecast` with what happens, in usual set-ups and in those that mislead a forecast.
+//! Compares `corosync-qdevice-tool forecast` with what happens, in usual set-ups and in those that
+//! mislead a forecast.
 
 mod trial;
 

@@ -1,4 +1,5 @@
-//! Reads the forecasts of a cluster, causes each failure in them, and compares which nodes serve afterwards, and when.
+//! Reads the forecasts of a cluster, causes each failure in them, and compares which nodes serve
+//! afterwards, and when.
 
 use crate::clock::Moment;
 use crate::cluster::{Cluster, EVENT_TIMEOUT, Place};
@@ -34,7 +35,8 @@ struct Observed {
     go_on: BTreeMap<NodeId, Duration>,
     /// Nodes without quorum, and the time after which they lost it.
     stop: BTreeMap<NodeId, Duration>,
-    /// Time by which the failure may have begun earlier, because the packet filters are set one by one.
+    /// Time by which the failure may have begun earlier, because the packet filters are set one by
+    /// one.
     lead: Duration,
 }
 
@@ -49,7 +51,8 @@ impl Trial {
         }
     }
 
-    /// Causes every failure that a forecast names, and records one time for each. Fails if a prediction was wrong.
+    /// Causes every failure that a forecast names, and records one time for each. Fails if a
+    /// prediction was wrong.
     pub(super) fn run(&self, cluster: &mut Cluster, outcome: &mut Outcome) -> Result<()> {
         // Every change of the quorum comes with a notification.
         cluster.watch_rarely()?;
@@ -90,7 +93,8 @@ impl Trial {
             }
         }
         ensure!(mistakes.is_empty(), "{}", mistakes.join("\n"));
-        // The last node has only its arbiter to lose. Otherwise there is each node, an arbiter and a split.
+        // The last node has only its arbiter to lose. Otherwise there is each node, an arbiter and
+        // a split.
         let fewest = match self.members.len() {
             1 => 1,
             members => members + 2,
@@ -108,7 +112,8 @@ impl Trial {
         Ok(())
     }
 
-    /// Returns the predictions of the asked nodes, except those of failures that leave no node to observe.
+    /// Returns the predictions of the asked nodes, except those of failures that leave no node to
+    /// observe.
     fn read(&self, cluster: &Cluster) -> Result<Vec<(u32, Prediction)>> {
         let mut predictions = Vec::new();
         for &node in &self.asked {
