@@ -6,7 +6,7 @@ mod tests;
 use crate::run::{self, Outcome, fail_if_any, step};
 use crate::{
     circles, contents, dependencies, fixes, layers, machine, packaging, scripts, sizes, skips,
-    take_back, version,
+    take_back, version, widths,
 };
 use std::path::Path;
 use std::process::Command;
@@ -37,6 +37,7 @@ const OF_SOURCES: &[Gate] = &[
     gate("layers", &[], layers::check),
     gate("files in circles", &[], circles::check),
     gate("file sizes", &[], sizes::check),
+    gate("width of comments", &[], widths::check),
     gate("single version number", &[], version::check),
     gate("one way to skip", &[], skips::check),
     gate("fixes are data", &[], fixes::check),
@@ -65,7 +66,8 @@ pub(crate) fn run(root: &Path) -> Outcome {
         if let Some(missing) = missing(tool) {
             println!("skip  {name}: {missing} is not installed");
         } else if let Err(why) = step(name, || check(root)) {
-            failures.push(format!("{name}: {why}"));
+            println!("{why}");
+            failures.push(format!("the gate \"{name}\" has failed"));
         }
     }
     fail_if_any(&failures)

@@ -29,6 +29,7 @@ mod source;
 mod take_back;
 mod testing;
 mod version;
+mod widths;
 
 use clap::{Args, Parser, ValueEnum};
 use run::{Outcome, beside_xtask, cargo, package_script, script};

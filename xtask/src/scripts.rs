@@ -69,7 +69,7 @@ fn scripts(root: &Path) -> Result<Vec<Script>, String> {
 /// Returns the shell that runs or sources a file. `None` if it is not a script for sh or bash.
 ///
 /// The first line names the shell, after `#!` or `# shellcheck shell=`. Otherwise the path decides.
-fn shell_of(path: &Path, text: &str) -> Option<&'static str> {
+pub(crate) fn shell_of(path: &Path, text: &str) -> Option<&'static str> {
     let first = text.lines().next().unwrap_or_default();
     let named = first
         .strip_prefix("#!")

@@ -92,6 +92,26 @@ fn sizes_count_code_after_the_tests() {
 }
 
 #[test]
+fn prose_must_fit_unless_it_cannot_be_broken() {
+    let trial = Trial::of("width of comments");
+    let words = "word ".repeat(20);
+    for (file, start) in [("a.rs", "    /// "), ("a.sh", "# "), ("a.md", "")] {
+        let fitting = format!("{start}{}", &words[..100 - start.len()]);
+        let wide = format!("{fitting}s");
+        for good in [
+            fitting,
+            format!("{start}| {words} |"),
+            format!("{start}    {words}"),
+            format!("{start}- [{words}](link)"),
+            format!("{start}`{words}`"),
+            format!("{start}```\n{start}{words}s\n{start}```"),
+        ] {
+            trial.finds(file, &good, &wide, &format!("{file}:1: wrap this"));
+        }
+    }
+}
+
+#[test]
 fn circles_include_code_after_the_tests() {
     let trial = Trial::of("files in circles");
     for name in circles::CRATES {
