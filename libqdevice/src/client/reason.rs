@@ -114,7 +114,7 @@ pub enum Reason {
     Overslept(u64),
     /// Half of the servers or fewer back this node. The node gives their votes back, because
     /// another partition may need them.
-    #[error("Too few arbiters are voting for this node, so it is releasing this arbiter's vote")]
+    #[error("{}", crate::report::RELEASED_VOTE)]
     TooFewServers,
     #[error(
         "This node cannot cast a vote until it has made contact with the other nodes, but the C version of the arbiter could \

@@ -21,8 +21,7 @@ impl fmt::Display for Event {
             let node = name.clone().unwrap_or_else(|| format!("{word} {id}"));
             format!("{node} of cluster {cluster}")
         };
-        let first = of_cluster("Node");
-        let node = of_cluster("node");
+        let (first, node) = (of_cluster("Node"), of_cluster("node"));
         let (old, new) = self
             .change
             .map_or(("", ""), |change| (change.old, change.new));

@@ -41,6 +41,7 @@ pub use health::{Condition, Health, HealthLevel, HealthState, NoTakeOver};
 pub use heuristics::{CommandEnd, CommandResult, HeuristicsMode, HeuristicsReport, HeuristicsRun};
 pub use hooks::{HookReport, HookRun, HooksReport};
 pub(crate) use judgement::Diagnosis;
+pub(crate) use judgement::RELEASED_VOTE;
 pub use judgement::{
     BROKEN_LINK_FIX, CANCEL_WAIT, ClusterDiagnosis, RENAME_CLUSTER, apart_fix, check_take_over,
     cluster_condition, diagnose, judge, node_condition, same_on_all_nodes, without_stale_votes,

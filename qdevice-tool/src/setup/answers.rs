@@ -71,7 +71,7 @@ pub(super) fn ask(site: &Site, wish: &Wish, token: Option<&JoinToken>) -> Answer
         if let (Some(token), Some(Enrolment::OtherAuthority)) = (token, answers.enrolment) {
             answers.earlier.retain(|one| {
                 let mut token = token.clone();
-                token.host = one.host.clone();
+                token.host.clone_from(&one.host);
                 token.port = one.port;
                 terms_of(&token, cluster.as_deref()).is_none()
             });

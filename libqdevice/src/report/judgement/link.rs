@@ -116,10 +116,15 @@ impl Case<'_> {
     }
 }
 
+/// The last failure of a link that [`is_released`]. Reports have no code for it, so the text must
+/// stay as earlier daemons send it.
+pub(crate) const RELEASED_VOTE: &str =
+    "Too few arbiters are voting for this node, so it is releasing this arbiter's vote";
+
 /// Whether this node has disconnected to return a vote that falls short of a majority.
 fn is_released(server: &BackingServer) -> bool {
     let failure = server.link.last_failure.as_ref();
-    failure.is_some_and(|one| one.text.starts_with("Too few arbiters"))
+    failure.is_some_and(|one| one.text == RELEASED_VOTE)
 }
 
 const STALL_FIX: &str = "find out why this node is stalling. Possible causes are a shortage of memory or CPU time, a paused \

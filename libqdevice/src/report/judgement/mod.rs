@@ -17,6 +17,7 @@ mod wording;
 
 pub use cluster::{ClusterDiagnosis, cluster_condition};
 pub(crate) use diagnosis::Diagnosis;
+pub(crate) use link::RELEASED_VOTE;
 pub use link::{RENAME_CLUSTER, same_on_all_nodes};
 pub use stale_votes::without_stale_votes;
 pub use wording::{BROKEN_LINK_FIX, CANCEL_WAIT, apart_fix};

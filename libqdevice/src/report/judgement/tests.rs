@@ -302,8 +302,7 @@ fn dead_member_has_no_vote_from_elsewhere() {
 #[test]
 fn released_arbiter_needs_no_repair() {
     let mut released = server("a", "disconnected", "nack");
-    let reason = crate::client::Reason::TooFewServers.to_string();
-    released["link"]["last_failure"] = json!({"at_ms": 1, "text": reason});
+    released["link"]["last_failure"] = json!({"at_ms": 1, "text": RELEASED_VOTE});
     let mut changes = json!({"servers": [released, server("b", "connecting", "nack"), server("c", "connected", "ack")],
         "link": link("connecting"), "cast": cast("nack")});
     expect(

@@ -123,8 +123,8 @@ unsafe extern "C" fn on_message(
     bytes: *const u8,
     length: usize,
 ) {
-    // SAFETY: cpg passes `length` bytes that live until this function returns.
     let node = NodeId(node);
+    // SAFETY: cpg passes `length` bytes that live until this function returns.
     let text = unsafe { entries(bytes, length) }.to_vec();
     NOTIFICATIONS.with_borrow_mut(|queue| queue.push(Event::Announced { node, text }));
 }
