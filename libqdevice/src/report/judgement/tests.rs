@@ -296,7 +296,9 @@ fn dead_member_has_no_vote_from_elsewhere() {
     };
     assert_eq!(judge_after(96_000, false).text, "n2 is not connected to a");
     assert_eq!(judge_after(96_001, false).severity, Severity::Error);
-    assert_eq!(judge_after(96_001, true).severity, Severity::Warning);
+    let kept = judge_after(96_001, true);
+    assert_eq!(kept.severity, Severity::Warning);
+    assert!(kept.remedy.unwrap().to_string().contains("a duplicate"));
 }
 
 #[test]

@@ -197,6 +197,13 @@ impl Case<'_> {
                      running: run corosync-qnetd-tool nodes on each arbiter host to see which nodes use it"
                 )),
             )
+        } else if self.report.keeps_vote == Some(true) {
+            // A vote that the member has kept cannot be told from that of another arbiter.
+            let fix = by_hand(apart_fix(&who)).or(
+                "If that node uses an arbiter nevertheless, a duplicate is running, and a split \
+                 could leave both halves quorate",
+            );
+            Words::new(Code::NodeApart, text, fix)
         } else {
             Words::new(Code::NodeApart, text, by_hand(apart_fix(&who)))
         }
