@@ -69,9 +69,9 @@ impl Cluster<'_> {
         }
         if self.reaches_limit {
             lines.push(format!(
-                "A problem keeps returning, so further mail about it, including its all-clear, will \
-                 wait for {} hours unless the level gets worse than in this mail. Until then, run \
-                 corosync-qdevice-tool status on a node to see the present state",
+                "A problem keeps returning. Whether it now clears or stays for good, further mail \
+                 about it will wait for {} hours, unless the level gets worse than in this mail. \
+                 Until then, run corosync-qdevice-tool status on a node to see the present state",
                 PAUSE / HOUR
             ));
         }
