@@ -66,6 +66,10 @@ const KEYS_NOT_DRAWN: &[(&str, &[&str])] = &[
         "the fault AddNode changes it while a world runs",
         &["totem.config_version"],
     ),
+    (
+        "it only matters for one-way faults that keep interrupting rings, which the scenarios one-way-… cover",
+        &["totem.transport"],
+    ),
     ("they affect only the log", &["logging."]),
     ("corosync signals a reload with them", &["config."]),
     (
