@@ -156,6 +156,7 @@ impl Cluster {
 
     /// Starts the arbiter and waits until its tool can connect.
     pub fn start_qnetd(&mut self, options: &[&str]) -> Result<()> {
+        self.note("qnetd starts");
         self.qnetd = Some(self.run_qnetd(self.pairing.qnetd, QNETD_NAME, options)?);
         Ok(())
     }
@@ -215,6 +216,7 @@ impl Cluster {
 
     /// Removes the running arbiter from the cluster and returns it, so that the caller can stop it.
     pub fn take_qnetd(&mut self) -> Result<Daemon> {
+        self.note("qnetd is about to be stopped");
         self.qnetd.take().context("qnetd is not running")
     }
 

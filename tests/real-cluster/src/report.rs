@@ -52,6 +52,10 @@ impl Report {
                 for line in error_text(&error).lines() {
                     println!("      {line}");
                 }
+                // The logs are longer than a screen.
+                if error.chain().count() > 1 {
+                    println!("      The cause of this failure: {}", error.root_cause());
+                }
             }
         }
     }
