@@ -17,7 +17,7 @@ jobs:
     container:
       image: rust:1.95-bookworm
       options: --privileged --init
-    timeout-minutes: 60
+    timeout-minutes: 90
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
       - run: git config --global --add safe.directory "$PWD"
