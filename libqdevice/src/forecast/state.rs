@@ -54,7 +54,12 @@ impl State {
         heuristics: impl Fn(NodeId) -> Heuristics,
     ) -> Self {
         let members: BTreeSet<NodeId> = status.membership.iter().copied().collect();
-        let apart = status.long_apart();
+        // A vote that a member may have kept is no sign of a second arbiter. The health in the
+        // forecast mentions both explanations.
+        let apart = match status.keeps_vote {
+            Some(true) => Vec::new(),
+            Some(false) | None => status.long_apart(),
+        };
         let voters = members.iter().filter(|node| quorum.has_vote(**node));
         let (elsewhere, mut devices): (BTreeSet<NodeId>, BTreeSet<NodeId>) =
             voters.partition(|node| apart.contains(node));

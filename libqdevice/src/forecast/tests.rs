@@ -354,6 +354,20 @@ fn only_node_with_arbiter_goes_on() {
 }
 
 #[test]
+fn vote_that_may_be_kept_is_reported_as_a_risk() {
+    let mut sample = Sample::new(2, "lms", &["a"]);
+    sample.status["apart"] = json!([{"node": 2, "since_ms": 1}]);
+    sample.status["at_ms"] = json!(60_000);
+    sample.status["link"]["echo_reply_at_ms"] = json!(60_000);
+    let halves = |sample: &Sample| sample.forecast().predictions.pop().unwrap().serving_parts();
+    assert_eq!(halves(&sample), 2);
+    sample.status["keeps_vote"] = json!(true);
+    assert_eq!(halves(&sample), 1);
+    let text = sample.forecast().health.unwrap().finding.text;
+    assert!(text.ends_with("could leave both halves quorate"), "{text}");
+}
+
+#[test]
 fn vote_goes_to_the_half_that_can_use_it() {
     let mut sample = Sample::new(4, "lms", &["a"]);
     for (at, votes) in [1, 3, 3, 2].into_iter().enumerate() {

@@ -4,11 +4,11 @@ use crate::base::NodeId;
 use crate::report::device::DeviceReport;
 use crate::report::quorum::QuorumView;
 
-/// Returns the state of votequorum without the votes that other members may only have kept.
+/// Returns the state of votequorum without the votes of other members that are about to end.
 ///
 /// A member that has lost the arbiters keeps its vote until its lease ends. If it has lost its
 /// power, votequorum even shows that vote until corosync has formed a ring without the node. Only
-/// a vote that outlasts both must come from another arbiter.
+/// a vote that outlasts both can come from another arbiter.
 pub fn without_stale_votes(report: &DeviceReport, votequorum: &QuorumView) -> QuorumView {
     let ring_time = votequorum.token_ms.unwrap_or(0) + votequorum.consensus_ms.unwrap_or(0);
     // A lease is shorter than two timeouts, and a new ring keeps the vote of a stalled daemon.
@@ -18,7 +18,7 @@ pub fn without_stale_votes(report: &DeviceReport, votequorum: &QuorumView) -> Qu
     let is_stale = |node: NodeId| {
         if let Some(apart) = report.apart.iter().find(|one| one.node == node) {
             let age = report.heading.at_ms.0.saturating_sub(apart.since_ms.0);
-            return age <= longest || is_outdated || report.keeps_vote == Some(true);
+            return age <= longest || is_outdated;
         }
         let active = report.servers.iter().filter(|one| one.counts);
         let lost = active

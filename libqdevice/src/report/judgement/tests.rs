@@ -296,8 +296,10 @@ fn dead_member_has_no_vote_from_elsewhere() {
     };
     assert_eq!(judge_after(96_000, false).text, "n2 is not connected to a");
     assert_eq!(judge_after(96_001, false).severity, Severity::Error);
+    assert_eq!(judge_after(96_000, true).severity, Severity::Warning);
     let kept = judge_after(96_001, true);
-    assert_eq!(kept.severity, Severity::Warning);
+    assert_eq!(kept.severity, Severity::Error);
+    assert!(kept.text.contains("may have kept"), "{}", kept.text);
     assert!(kept.remedy.unwrap().to_string().contains("a duplicate"));
 }
 

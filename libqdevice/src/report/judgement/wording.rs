@@ -188,22 +188,24 @@ impl Case<'_> {
             self.hosts(BackingServer::is_connected)
         );
         if self.has_vote_from_elsewhere() {
+            // A vote that the member has kept cannot be told from that of another arbiter.
+            let kept = if self.report.keeps_vote == Some(true) {
+                ", which lms with wait_for_all may have kept"
+            } else {
+                ""
+            };
             Words::new(
                 Code::NodeApart,
-                text + ", but has a vote. If that vote comes from another arbiter, a split could leave both halves quorate",
+                format!(
+                    "{text}, but has a vote{kept}. If that vote comes from another arbiter, a split \
+                     could leave both halves quorate"
+                ),
                 by_hand(format!(
                     "run corosync-qdevice-tool doctor on {who}. If it reaches an arbiter, set the same cluster_name and \
                      quorum.device.net.host in corosync.conf on all nodes. If they already match, a duplicate of an arbiter is \
                      running: run corosync-qnetd-tool nodes on each arbiter host to see which nodes use it"
                 )),
             )
-        } else if self.report.keeps_vote == Some(true) {
-            // A vote that the member has kept cannot be told from that of another arbiter.
-            let fix = by_hand(apart_fix(&who)).or(
-                "If that node uses an arbiter nevertheless, a duplicate is running, and a split \
-                 could leave both halves quorate",
-            );
-            Words::new(Code::NodeApart, text, fix)
         } else {
             Words::new(Code::NodeApart, text, by_hand(apart_fix(&who)))
         }

@@ -104,6 +104,9 @@ pub(super) fn of_state(state: HealthState) -> Vec<Claim> {
             }),
             // All nodes of these worlds use the same arbiters, and no arbiter has a copy.
             second_arbiter("but has a vote . if that vote comes from another arbiter"),
+            bad("{n} is not connected to {a} but has a vote which", |it| {
+                it.machine().casts && it.machine().keeps_votes
+            }),
             never("another arbiter's vote could make both halves"),
         ],
         HealthState::NodeMissing => vec![

@@ -61,6 +61,8 @@ pub(super) struct Machine {
     pub(super) waits_for_all: bool,
     /// Whether votequorum has the vote of the device.
     pub(super) casts: bool,
+    /// Whether its settings allow it to keep the vote without an arbiter.
+    pub(super) keeps_votes: bool,
     pub(super) fails_heuristics: bool,
     pub(super) has_full_disk: bool,
     pub(super) is_congested: bool,
@@ -117,7 +119,8 @@ impl Truth {
             };
         }
         for (index, node) in world.nodes.iter().enumerate() {
-            truth.nodes[index] = Machine::of(node, tap.stopped.contains(&index));
+            let has_stopped = tap.stopped.contains(&index);
+            truth.nodes[index] = Machine::of(node, has_stopped, world.keeps_votes(index));
             // An old message can take the quorum away, and return it within one event.
             truth.nodes[index].is_quorate &= node.lost_quorum_at != world.now;
             truth.nodes[index].is_ring_intact &= world.has_token(index);
@@ -212,7 +215,7 @@ impl Truth {
 }
 
 impl Machine {
-    fn of(node: &Node, has_stopped: bool) -> Self {
+    fn of(node: &Node, has_stopped: bool, keeps_votes: bool) -> Self {
         let (is_up, votequorum) = (node.runs(), &node.votequorum);
         let mut paths = [Path::default(); MAX_ARBITERS];
         for (arbiter, (path, cuts)) in paths.iter_mut().zip(&node.cuts).enumerate() {
@@ -240,6 +243,7 @@ impl Machine {
                 && (node.casts() || !node.needs_vote()),
             waits_for_all: votequorum.waits_for_all(),
             casts: is_up && node.casts(),
+            keeps_votes,
             fails_heuristics: node.failing_heuristics > 0,
             has_full_disk: node.full_disk > 0,
             is_congested: node.slow + node.congestion > 0,
