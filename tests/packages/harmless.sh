@@ -248,6 +248,7 @@ publication() {
     stand_in /run/site/curl 'printf 404; exit 22'
     sed -i 's/\.invalid/.test/' debian/control
     plant "/run/files/corosync-qdevice-$(dpkg-parsechangelog -S Version | sed 's/-1$//').tar.xz"
+    (cd /run/files && sha256sum corosync-* >SHA256SUMS)
     check "dist/publish refuses an existing directory" harmless says 'already exists' dist/publish sign KEY /run/files /srv/cluster
     SIGNING_KEY=key check "it leaves the user's keyring alone" harmless says 'no folder apt' dist/publish sign KEY /run/files /run/signed
 }

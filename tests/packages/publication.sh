@@ -37,6 +37,8 @@ make_releases() (
         name=${file##*/}
         cp "$file" "$work/second/${name/"$first"/"$next"}"
     done
+    (cd "$work/second" && find apt rpm corosync-* -type f -exec sha256sum {} + >SHA256SUMS)
+    touch "$work"/first/{secret.key,apt/secret.deb,secret.tar.xz}
 )
 
 new_key() { with_new_key gpg --armor --export-secret-keys corosync-qdevice; }
@@ -84,8 +86,17 @@ first_release() {
     check "the first version is signed" signs_as "$key" first
     check "and deployed" deploys
     mapfile -t lines < <(curl -fsS "$url/" | sed -n '/^<pre>/,/^<\/pre>/{ /pre>/!p; }')
-    check "the index page has three commands" test "${#lines[@]}" = 3
-    for command in "${lines[@]}"; do check "$command" administrator "$command"; done
+    check "the site has no file that is not part of the release" test -z "$(find "$work/signed" -name 'secret*')"
+    check "the index page has four commands" test "${#lines[@]}" = 4
+    sh_inside "echo 'deb $url/missing stable main' >/etc/apt/sources.list.d/broken.list"
+    for command in "${lines[@]}"; do
+        if [ "$command" = 'apt update' ]; then
+            check "$command fails for another source" refuses 'missing.*Release file' administrator "$command"
+        else
+            check "$command" administrator "$command"
+        fi
+    done
+    inside rm /etc/apt/sources.list.d/broken.list
     check "the arbiter runs" runs_version "$first"
     check "the page has the fingerprint of the installed key" administrator \
         "wget -q -O - $url/ | grep -F \"<code>\$(gpg --show-keys /etc/apt/keyrings/corosync-qdevice.asc | grep -Eo '[0-9A-F]{40}')</code>\""
