@@ -309,18 +309,11 @@
       check_mode: false
       failed_when: false
       changed_when: planned.rc != 0 or (planned.stdout | from_json).steps | length > 0
-      when: ansible_check_mode or unreachable_nodes | length > 0
+      when: ansible_check_mode
 
     - name: Stop here in check mode, which cannot create a token
       ansible.builtin.meta: end_play
       when: ansible_check_mode
-
-    - name: Refuse to join only some of the nodes
-      ansible.builtin.fail:
-        msg: >-
-          No node was joined, because Ansible cannot reach {{ unreachable_nodes | join(', ') }}.
-          Run the playbook again when all nodes are reachable.
-      when: planned.changed
 
     # If the package has not done so, the command also creates the CA and starts the arbiter.
     - name: Create a token on the arbiter
@@ -347,6 +340,25 @@
       run_once: true
 
     # The token is on standard input, so that it is not in the process list.
+    - name: Refuse to join only some of the nodes
+      when: unreachable_nodes | length > 0
+      block:
+        - name: Find out whether this node has joined
+          ansible.builtin.command:
+            cmd: corosync-qdevice-tool join - --dry-run --json
+            stdin: "{{ (created.stdout | from_json).details.token }}"
+          no_log: true
+          register: pending
+          changed_when: false
+          failed_when: false
+
+        - name: Report the unreachable nodes
+          ansible.builtin.fail:
+            msg: >-
+              No node was joined, because Ansible cannot reach {{ unreachable_nodes | join(', ') }}.
+              Run the playbook again when all nodes are reachable.
+          when: pending.rc != 0 or (pending.stdout | from_json).steps | length > 0
+
     - name: Set up the device
       ansible.builtin.command:
         cmd: corosync-qdevice-tool join - --json

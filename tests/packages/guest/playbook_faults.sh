@@ -23,8 +23,11 @@ case "$program $1" in
 *"-tool doctor") grep -qx "install:$HOST" "$SCRATCH/changes" ;;
 *"-tool -s" | "systemctl "*) exit 1 ;;
 *"-tool token") echo '{"notes": [], "details": {"token": "T"}}' ;;
-*"-tool arbiters") echo "{\"steps\": [$STEPS]}" ;;
-*"-tool join") read -r _ && echo "join:$HOST" >>"$SCRATCH/changes" && echo '{"steps": []}' ;;
+*"-tool join")
+    read -r _ || exit
+    [ "$3" = --dry-run ] || echo "join:$HOST" >>"$SCRATCH/changes"
+    echo "{\"steps\": [$STEPS]}"
+    ;;
 esac
 STUB
 chmod 755 bin/stub
