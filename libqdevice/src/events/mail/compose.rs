@@ -1,7 +1,7 @@
 //! Writes a mail. Its size is limited, because the hook receives it in environment variables.
 
-use super::message::{HOUR, MINUTE, Message, in_words};
-use super::rate_limit::PAUSE;
+use super::message::{MINUTE, Message, in_words};
+use super::rate_limit::Wait;
 use super::topic::Topic;
 use crate::events::health::Course;
 use crate::report::{HealthLevel, Problem};
@@ -27,8 +27,8 @@ pub(super) struct Cluster<'a> {
     pub(super) level: HealthLevel,
     /// The problems for which the mail is a new alarm.
     pub(super) raised: BTreeSet<Problem>,
-    /// Whether the rate limit will delay the next mail about one of them.
-    pub(super) reaches_limit: bool,
+    /// How long the rate limit will delay the next mail about one of them.
+    pub(super) next_wait: Option<Wait>,
     pub(super) has_news: bool,
     /// Describes the present state. That takes time, so it is only done for the clusters that fit
     /// into the mail.
@@ -67,12 +67,14 @@ impl Cluster<'_> {
                 lines.push(format!("  {age} ago: {} ({level})", news.summary));
             }
         }
-        if self.reaches_limit {
+        if let Some(wait) = self.next_wait {
             lines.push(format!(
-                "A problem keeps returning. Whether it now clears or stays for good, further mail \
-                 about it will wait for {} hours, unless the level gets worse than in this mail. \
-                 Until then, run corosync-qdevice-tool status on a node to see the present state",
-                PAUSE / HOUR
+                "A problem keeps returning, so its all-clear is only mailed after {} without a \
+                 failure, and until then another outage only once it has lasted {}. A worse level \
+                 is still mailed at once. Run corosync-qdevice-tool status on a node to see the \
+                 present state",
+                in_words(wait.all_clear),
+                in_words(wait.outage)
             ));
         }
         lines.join("\n")

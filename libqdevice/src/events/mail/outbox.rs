@@ -340,16 +340,24 @@ impl Outbox {
             };
             let level = tracker.map_or(HealthLevel::Ok, |it| it.current_level(now));
             let limit = self.contents.limits.get(name);
-            let raised = topic.raised(&open);
-            let is_held = |problem: &_| limit.is_some_and(|it| it.holds(clock, level, problem));
-            let is_last = |problem| limit.is_some_and(|it| it.is_reached_by(clock, problem));
+            let mut raised = topic.raised(&open);
+            if open.is_empty() && topic.awaits_all_clear() {
+                // The outages that an all-clear lists belong to the alarm that it ends.
+                raised.clear();
+            }
+            let is_held = |problem: &_| {
+                let wait = limit.and_then(|it| it.wait(clock, level, problem));
+                wait.is_some_and(|wait| topic.must_wait(clock, wait, problem, &open))
+            };
+            let has_news = topic.has_news(now, tracker, is_held);
+            let next_wait = |problem| limit?.next_wait(clock, problem);
             clusters.push(Cluster {
                 open,
                 began_by: tracker.and_then(|it| topic.began_by(now, clock, it)),
                 level,
-                reaches_limit: raised.iter().any(is_last),
+                next_wait: raised.iter().filter_map(next_wait).max(),
                 raised,
-                has_news: topic.has_news(now, tracker, is_held),
+                has_news,
                 name,
                 topic,
                 state,

@@ -1,6 +1,7 @@
 //! The mailed problems and the unsent news of one cluster.
 
 use super::message::{DAY, Message, WEEK};
+use super::rate_limit::{Wait, is_within};
 use crate::base::{Millis, Time};
 use crate::events::health::{Course, Tracker};
 use crate::report::Problem;
@@ -36,7 +37,12 @@ impl Topic {
 
     /// Whether the recipient has yet to receive an alarm or its all-clear.
     pub(super) fn is_unfinished(&self) -> bool {
-        !self.unsent.is_empty() || self.remind_at.is_some()
+        !self.unsent.is_empty() || self.awaits_all_clear()
+    }
+
+    /// Whether the last delivered mail has left a problem open.
+    pub(super) const fn awaits_all_clear(&self) -> bool {
+        self.remind_at.is_some()
     }
 
     pub(super) fn needs_reminder_by(&self, at: u64) -> bool {
@@ -85,6 +91,21 @@ impl Topic {
         self.latest = self.latest.as_ref().map(Message::brief);
     }
 
+    /// Whether the last unsent change of a problem is too recent for the rate limit.
+    pub(super) fn must_wait(
+        &self,
+        now: u64,
+        wait: Wait,
+        problem: &Problem,
+        open: &[(Problem, Course)],
+    ) -> bool {
+        let is_down = open.contains(&(problem.clone(), Course::Lasting));
+        let span = if is_down { wait.outage } else { wait.all_clear };
+        let concerns = |news: &&Message| news.failures.iter().any(|(one, _)| one == problem);
+        let mut changes = self.unsent().filter(concerns);
+        changes.any(|news| is_within(span, news.at, now))
+    }
+
     /// Whether the cluster needs a mail other than a reminder. `is_held` says which problems
     /// have to wait for the rate limit.
     ///
@@ -105,7 +126,7 @@ impl Topic {
         let Some(tracker) = tracker else {
             // The end of planned work is not among the unsent news.
             let needs_all_clear = self.unsent.is_empty() || self.mailed.iter().any(is_free);
-            return self.remind_at.is_some() && needs_all_clear;
+            return self.awaits_all_clear() && needs_all_clear;
         };
         tracker.current(now).iter().any(|entry| {
             let is_planned = entry.is_planned() && now < entry.changed_at().after(PLANNED_WORK);

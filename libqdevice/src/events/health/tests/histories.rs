@@ -13,7 +13,7 @@ use crate::events::Delivery;
 const LINKS: [&[usize]; 6] = [&[N1], &[N2], &[RING], &[N1, RING], &[N2, RING], &[N1, N2]];
 
 /// Seconds after which the rate limit holds back no mail, and the mail server has been retried.
-const LONGEST_HOLD: u64 = 8 * 3_600 + 600;
+const LONGEST_HOLD: u64 = 12 * 3_600 + 600;
 
 /// Seconds from the repair of all links to the level `ok`: four minutes after the reconnect.
 const LONGEST_RECOVERY: u64 = 240 + 5;

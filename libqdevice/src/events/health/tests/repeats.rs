@@ -21,7 +21,10 @@ fn limited_world() -> World {
         world.flap(&[N2], 60, 300);
     }
     for mailbox in &world.mailboxes {
-        let warns = mailbox.mails.iter().map(|it| it.text.contains("8 hours"));
+        let warns = mailbox
+            .mails
+            .iter()
+            .map(|it| it.text.contains("after 30 minutes"));
         assert!(warns.eq([false; 6].into_iter().chain([true])));
     }
     assert_eq!(world.mails()[N2], [LOST; 4].join(" | ok | "));
@@ -83,26 +86,72 @@ fn row_of_failures_survives_restarts() {
 }
 
 #[test]
-fn fourth_alarm_is_followed_by_eight_quiet_hours() {
+fn all_clear_waits_longer_after_each_alarm() {
     let mut world = limited_world();
-    for _ in 0..7 {
-        world.flap(&[N2], 60, HOUR - 60);
-        world.start(N2);
-        world.start(ARBITER);
-    }
-    world.run(HOUR - 360);
+    world.start(N2);
+    world.start(ARBITER);
+    world.run(24 * 60);
     assert_eq!(world.mails(), [""; 3]);
-    world.run(60);
-    let text = &world.mailboxes[N2].mails[0].text;
-    assert!(text.contains("hours ago: n2 has no connection"), "{text}");
+    world.run(120);
     assert_eq!(world.mails(), ["ok"; 3]);
 
     // The last mail must not be an all-clear during an outage.
     world.flap(&[N2], 60, 300);
     assert_eq!(world.mails()[N2], LOST);
+    for _ in 0..7 {
+        world.flap(&[N2], 60, HOUR - 60);
+    }
+    world.run(5 * HOUR);
+    assert_eq!(world.mails(), [""; 3]);
+    world.run(120);
+    let text = &world.mailboxes[N2].mails[0].text;
+    assert!(text.contains("hours ago: n2 has no connection"), "{text}");
+    assert_eq!(world.mails(), ["ok"; 3]);
+
     world.run(24 * HOUR);
     world.flap(&[N2], 60, 60);
-    assert_eq!(world.mails()[N2], format!("ok | {LOST} | ok"));
+    assert_eq!(world.mails()[N2], format!("{LOST} | ok"));
+}
+
+#[test]
+fn short_outages_do_not_hide_a_death() {
+    for minutes in [6, 20, 60, 240, 360] {
+        let mut world = World::healthy();
+        for _ in 0..8 {
+            world.flap(&[RING], 35, 60 * minutes);
+        }
+        world.flap(&[RING], 35, 35);
+        world.mails();
+        world.is_off[N2] = true;
+        world.run(31 * 60);
+        assert_eq!(world.mails(), [MISSING, "", MISSING], "{minutes} minutes");
+    }
+}
+
+#[test]
+fn one_episode_of_flapping_delays_mail_by_minutes() {
+    let mut world = World::healthy();
+    for down in [25, 25, 25, 25, 140] {
+        world.flap(&[N1, N2], down, 22);
+    }
+    world.run(270);
+    world.mails();
+    world.flap(&[N1, N2], 6 * 60, 0);
+    assert_eq!(world.mails(), [LOST, LOST, "gone cluster-lost"]);
+}
+
+/// Each outage follows an all-clear, and costs three mails because the ring outlasts the arbiter.
+#[test]
+fn outages_after_each_all_clear_stay_in_the_limit() {
+    for gaps in [&[6 * HOUR; 3][..], &[6 * HOUR, 12 * HOUR]] {
+        let mut world = World::healthy();
+        world.ring_timeout = 66;
+        for gap in [0, 0, 0, HOUR / 2].iter().chain(gaps).chain(&[0]) {
+            world.flap(&[N2, RING], 100, gap + 400);
+        }
+        let most = world.mailboxes.iter().map(|it| it.mails.len()).max();
+        assert!((Some(15)..=Some(20)).contains(&most), "{most:?}");
+    }
 }
 
 #[test]
