@@ -12,7 +12,7 @@ compose_podman() { podman_root && engine=podman server_root=$roots/podman-root c
 compose_compiled() { docker_root && CASES=fresh_container engine=docker server_root=$roots/docker-root compose_trial base; }
 
 compose_trial() { # IMAGE
-    local commands=0 token node_root=$roots/ssh-root case name base=$1
+    local commands=0 token node_root=$roots/compose-root case name base=$1
     say "Compose with $engine"
     made_root "$node_root" bookworm corosync,libnss3-tools,openssh-server,openssh-client && c_packages || return
     check "a stand-in for Debian's image is made" "${base}_image"
