@@ -55,7 +55,8 @@ impl StateFile {
             Ok(Some(memory)) if !self.is_own(&memory, identity) => {
                 tell!(
                     Notice,
-                    "The certificates have changed since the last shutdown. Votes granted before the restart are unknown"
+                    "The certificate database has been changed or touched since the last shutdown. \
+                     Votes granted before the restart are unknown"
                 );
                 None
             }

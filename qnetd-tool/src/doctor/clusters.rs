@@ -168,7 +168,9 @@ fn absent_nodes(cluster: &ClusterReport, found: &ClusterDiagnosis) -> Vec<Findin
         findings.push(Finding::error(
             Code::NodeApart,
             format!(
-                "{text}, although other nodes still have {} in their membership",
+                "{text}, although other nodes still have {} in their membership. Unless the power \
+                 or the network has failed, corosync-qdevice may be stopped there, or configured \
+                 for a different cluster or arbiter",
                 words::verb(&found.apart, "it", "them")
             ),
             by_hand(apart_fix(&nodes)),
