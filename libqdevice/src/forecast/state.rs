@@ -54,8 +54,8 @@ impl State {
         heuristics: impl Fn(NodeId) -> Heuristics,
     ) -> Self {
         let members: BTreeSet<NodeId> = status.membership.iter().copied().collect();
-        // A vote that a member may have kept is no sign of a second arbiter. The health in the
-        // forecast mentions both explanations.
+        // A vote that a member may have kept does not imply a second arbiter. The health in
+        // the forecast mentions both explanations.
         let apart = match status.keeps_vote {
             Some(true) => Vec::new(),
             Some(false) | None => status.long_apart(),

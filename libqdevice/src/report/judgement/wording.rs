@@ -188,7 +188,7 @@ impl Case<'_> {
             self.hosts(BackingServer::is_connected)
         );
         if self.has_vote_from_elsewhere() {
-            // A vote that the member has kept cannot be told from that of another arbiter.
+            // A vote that the member has kept looks the same as that of another arbiter.
             let kept = if self.report.keeps_vote == Some(true) {
                 ", which lms with wait_for_all may have kept"
             } else {

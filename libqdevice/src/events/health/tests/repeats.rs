@@ -129,7 +129,7 @@ fn short_outages_do_not_hide_a_death() {
 }
 
 #[test]
-fn one_episode_of_flapping_delays_mail_by_minutes() {
+fn one_episode_delays_mail_by_minutes() {
     let mut world = World::healthy();
     for down in [25, 25, 25, 25, 140] {
         world.flap(&[N1, N2], down, 22);
@@ -142,7 +142,7 @@ fn one_episode_of_flapping_delays_mail_by_minutes() {
 
 /// Each outage follows an all-clear, and costs three mails because the ring outlasts the arbiter.
 #[test]
-fn outages_after_each_all_clear_stay_in_the_limit() {
+fn outages_after_all_clears_cause_no_flood() {
     for gaps in [&[6 * HOUR; 3][..], &[6 * HOUR, 12 * HOUR]] {
         let mut world = World::healthy();
         world.ring_timeout = 66;
