@@ -18,6 +18,7 @@ pub mod option_files;
 pub mod options;
 pub mod os_error;
 mod priority;
+pub mod proxmox;
 pub mod sbd;
 mod sockets;
 pub mod stored_file;

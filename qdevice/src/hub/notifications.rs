@@ -7,7 +7,7 @@ use libqdevice::base::NodeId;
 use libqdevice::client::{
     ClusterConfig, CmapSnapshot, Corosync as FromCorosync, Event, unresolved_names,
 };
-use libqdevice::io::{clock, sbd};
+use libqdevice::io::{clock, proxmox, sbd};
 
 impl<C: Corosync> Hub<'_, C> {
     pub(super) async fn on_corosync(&mut self, event: CorosyncEvent) -> Option<Ended> {
@@ -19,6 +19,7 @@ impl<C: Corosync> Hub<'_, C> {
                 self.event_publisher
                     .publish(|builder, events| builder.membership(ring, &nodes, events));
                 self.node.set_diskless_sbd(sbd::runs_without_disk());
+                self.node.set_proxmox(proxmox::is_running());
                 FromCorosync::Membership { ring, nodes }
             }
             CorosyncEvent::RingStalled => {

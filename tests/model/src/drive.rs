@@ -102,11 +102,13 @@ impl State {
             driver::start_facts(&node_state.votequorum),
             &node_state.stored,
         );
-        let client =
+        let mut client =
             client::Node::new(config, start, |host| stored.id(host), 7).map_err(|_| Violation {
                 rule: sim::invariants::Rule::NoPanic,
                 how: "the client does not start".into(),
             })?;
+        // A node of Proxmox VE has the shortest wait before it confirms a NACK.
+        client.set_proxmox(true);
         let agreement = node_state.stored.agreement.clone().unwrap_or_default();
         node_state.client = Some(client.agreeing(agreement, self.now));
         for path in &mut node_state.paths {

@@ -12,6 +12,7 @@ use crate::quorum_status::QuorumStatus;
 use anyhow::{Context as _, Result};
 use corosync_qdevice::corosync::ffi::Cpg;
 use corosync_qdevice::corosync::{CsError, Event};
+use libqdevice::io::proxmox;
 use std::fs;
 use std::time::Duration;
 
@@ -60,11 +61,13 @@ struct Write {
 }
 
 impl Senders {
-    /// Starts the programs, and waits for a message on each node.
+    /// Starts the programs, and waits for a message on each node. From then on, our daemon takes
+    /// each node for one of Proxmox VE.
     pub fn start(cluster: &Cluster) -> Result<Self> {
         let mut senders = Vec::new();
         for id in cluster.ids() {
             let (host, helper) = (cluster.node(id)?.host(), &cluster.programs().helper);
+            host.succeed("touch", &[proxmox::PID_FILE])?;
             // With a group for each node, any message that a sender receives is its own.
             let sender = Daemon::start(host, helper, &["send", host.name()])?;
             interrupt::until("a delivered message", EVENT_TIMEOUT, || {

@@ -85,6 +85,8 @@ impl World {
         let client = Node::new(config, start, |host| device.last_servers.id(host), seed).ok()?;
         let agreement = device.last_servers.agreement.clone().unwrap_or_default();
         let mut client = client.agreeing(agreement, self.now);
+        // Half of the worlds run Proxmox VE. The lowest bit already selects `more_hosts`.
+        client.set_proxmox(self.plan.seed % 4 >= 2);
         if device.is_joining {
             client = client.joining();
         }

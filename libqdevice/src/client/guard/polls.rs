@@ -123,7 +123,8 @@ impl Polls {
     pub(super) fn on_poll(&mut self, now: Time, vote: Vote, local: &Local) {
         self.record(now, vote);
         let is_alone = local.membership.forming && local.membership.nodes.len() == 1;
-        if vote == Vote::Nack && is_alone && local.config.has_knet && !local.has_diskless_sbd {
+        let is_limited = local.has_proxmox && local.config.has_knet && !local.has_diskless_sbd;
+        if vote == Vote::Nack && is_alone && is_limited {
             self.withdrawn_alone_at.get_or_insert(now);
         } else {
             self.withdrawn_alone_at = None;
@@ -179,11 +180,14 @@ impl Polls {
     }
 }
 
-/// Longest wait for the quorum notification after a withdrawal in a ring of one node.
+/// Longest wait for the quorum notification after a withdrawal in a ring of one Proxmox VE node.
 ///
 /// Such a ring waits for no other daemon, so it completes within milliseconds of the poll unless a
 /// broken link keeps interrupting it. The notification may then never come, and Proxmox VE would
 /// reset the winners while they wait.
+///
+/// Pacemaker survives the longer wait, and would use the earlier vote to fence this node or to
+/// start its services a second time, although the link may still return.
 ///
 /// The limit does not apply beside diskless SBD, which only resets this node once it has been
 /// notified. Nor does it apply without knet: a one-way fault then interrupts the rings too, but the

@@ -28,6 +28,8 @@ pub struct Local {
     pub(super) lacks_servers: bool,
     /// Whether sbd was running without a disk when the current ring began.
     pub(super) has_diskless_sbd: bool,
+    /// Whether Proxmox VE was running when the current ring began.
+    pub(super) has_proxmox: bool,
 }
 
 /// Summary of the agreement on arbiters, for use by the guard and the links.
@@ -63,6 +65,7 @@ impl Local {
             is_joining: false,
             lacks_servers: false,
             has_diskless_sbd: false,
+            has_proxmox: false,
         }
     }
 
@@ -87,6 +90,11 @@ impl Local {
     /// Records whether votequorum waits for all nodes at present.
     pub const fn set_waiting_for_all(&mut self, is_waiting: bool) {
         self.membership.has_ended_wait = !is_waiting;
+    }
+
+    /// Records whether Proxmox VE is running on this node.
+    pub const fn set_proxmox(&mut self, is_running: bool) {
+        self.has_proxmox = is_running;
     }
 
     pub const fn set_agreed(&mut self, agreed: Option<Agreed>) {

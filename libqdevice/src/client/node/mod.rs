@@ -144,10 +144,18 @@ impl Node {
     /// [`Corosync::Membership`](super::Corosync::Membership).
     ///
     /// Beside such an sbd, a new ring waits for the servers' decision without a time limit, even if
-    /// it is quorate without the vote. A ring of one node also waits as long as a larger one before
-    /// it confirms a NACK.
+    /// it is quorate without the vote.
     pub const fn set_diskless_sbd(&mut self, is_running: bool) {
         self.shared.local.has_diskless_sbd = is_running;
+    }
+
+    /// Records whether Proxmox VE is running on this node. Call this before each
+    /// [`Corosync::Membership`](super::Corosync::Membership).
+    ///
+    /// Such a node confirms a NACK sooner if it is alone in a ring that does not form, unless it
+    /// also runs diskless SBD.
+    pub const fn set_proxmox(&mut self, is_running: bool) {
+        self.shared.local.set_proxmox(is_running);
     }
 
     /// Returns the current configuration, including changes made by reloads. The `host` field

@@ -115,10 +115,15 @@ fn stuck_ring_still_waits_for_busy_corosync() {
     assert!(confirms(&mut bench, 2));
 }
 
-/// Returns a quorate node that has just withdrawn its vote in a forming ring without other members.
-fn excluded(has_diskless_sbd: bool) -> Bench {
+/// Returns a quorate node of Proxmox VE.
+fn on_proxmox() -> Bench {
     let mut bench = serving(server_with_leases());
-    bench.node.set_diskless_sbd(has_diskless_sbd);
+    bench.node.set_proxmox(true);
+    bench
+}
+
+/// Makes a quorate node withdraw its vote in a forming ring without other members.
+fn excluded(mut bench: Bench) -> Bench {
     bench.membership(NEXT_RING, &[1]);
     bench.wait_with_server(3_000);
     bench.receive(vote_info(2, Vote::Nack, NEXT_RING));
@@ -135,17 +140,26 @@ fn assert_confirms_after(bench: &mut Bench, seq: u32, millis: u64) {
 
 #[test]
 fn lone_ring_confirms_2_s_after_withdrawal() {
-    assert_confirms_after(&mut excluded(false), 2, 2_000);
+    assert_confirms_after(&mut excluded(on_proxmox()), 2, 2_000);
+}
+
+/// Without fencing, Pacemaker would otherwise start a service twice after a shorter outage.
+#[test]
+fn lone_ring_keeps_waiting_without_proxmox() {
+    let bench = serving(server_with_leases());
+    assert_confirms_after(&mut excluded(bench), 2, 17_000);
 }
 
 #[test]
 fn lone_ring_keeps_waiting_beside_diskless_sbd() {
-    assert_confirms_after(&mut excluded(true), 2, 17_000);
+    let mut bench = on_proxmox();
+    bench.node.set_diskless_sbd(true);
+    assert_confirms_after(&mut excluded(bench), 2, 17_000);
 }
 
 #[test]
 fn lone_ring_keeps_waiting_without_knet() {
-    let mut bench = serving(server_with_leases());
+    let mut bench = on_proxmox();
     bench.config_mut().has_knet = false;
     bench.membership(NEXT_RING, &[1]);
     bench.receive(vote_info(2, Vote::Nack, NEXT_RING));
@@ -154,7 +168,7 @@ fn lone_ring_keeps_waiting_without_knet() {
 
 #[test]
 fn repeated_nack_does_not_restart_lone_wait() {
-    let mut bench = excluded(false);
+    let mut bench = excluded(on_proxmox());
     bench.wait_with_server(1_500);
     bench.receive(vote_info(3, Vote::Nack, NEXT_RING));
     assert_confirms_after(&mut bench, 3, 500);
@@ -162,7 +176,7 @@ fn repeated_nack_does_not_restart_lone_wait() {
 
 #[test]
 fn lone_wait_starts_when_busy_corosync_accepts() {
-    let mut bench = excluded(false);
+    let mut bench = excluded(on_proxmox());
     for _ in 0..30 {
         bench.corosync(Corosync::CastFailed(CastFault::TryAgain));
         bench.wait_with_server(100);
@@ -172,7 +186,7 @@ fn lone_wait_starts_when_busy_corosync_accepts() {
 
 #[test]
 fn rejected_withdrawal_starts_no_lone_wait() {
-    let mut bench = excluded(false);
+    let mut bench = excluded(on_proxmox());
     bench.corosync(Corosync::CastFailed(CastFault::OldRing));
     bench.wait_with_server(3_000);
     bench.membership(RingId::new(1, 104), &[1]);
@@ -182,7 +196,7 @@ fn rejected_withdrawal_starts_no_lone_wait() {
 /// The new member may have no daemon.
 #[test]
 fn larger_ring_ends_lone_wait() {
-    let mut bench = excluded(false);
+    let mut bench = excluded(on_proxmox());
     bench.wait_with_server(1_000);
     bench.membership(RingId::new(1, 104), &[1, 2]);
     assert_confirms_after(&mut bench, 2, 16_000);
@@ -190,7 +204,7 @@ fn larger_ring_ends_lone_wait() {
 
 #[test]
 fn lone_wait_ends_with_the_usual_one_at_last() {
-    let mut bench = serving(server_with_leases());
+    let mut bench = on_proxmox();
     bench.membership(NEXT_RING, &[1]);
     bench.wait_with_server(19_000);
     bench.receive(vote_info(2, Vote::Nack, NEXT_RING));
@@ -199,7 +213,7 @@ fn lone_wait_ends_with_the_usual_one_at_last() {
 
 #[test]
 fn vote_ends_lone_wait() {
-    let mut bench = excluded(false);
+    let mut bench = excluded(on_proxmox());
     bench.receive(vote_info(3, Vote::Ack, NEXT_RING));
     bench.wait_with_server(3_000);
     bench.receive(vote_info(4, Vote::Nack, NEXT_RING));

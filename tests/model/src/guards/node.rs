@@ -117,6 +117,8 @@ impl Node {
             with_all_nodes: true,
             all_wait_for_all: self.setup.voting == Voting::LmsWaitingForAll,
         }));
+        // A node of Proxmox VE has the shortest wait before it confirms a NACK.
+        local.set_proxmox(true);
         let mut guard = Guard::default();
         for _ in &self.links {
             guard.add_server(ServerIdentity::Unknown);

@@ -7,6 +7,7 @@ use crate::clock::Moment;
 use crate::cluster::{Cluster, EVENT_TIMEOUT, Place};
 use crate::conf::{Conf, Device, Transport};
 use crate::messages::{PROXMOX_WATCHDOG, Senders};
+use crate::pacemaker::service::{Resource, Service};
 use crate::program::Side;
 use crate::quorum_status::Flag;
 use crate::scenario::steps::partitions::{first_loss, split, wait_for_no_quorum, wait_for_service};
@@ -45,6 +46,13 @@ pub(super) fn scenarios() -> Vec<Scenario> {
                 measure(stage, Transport::Knet, &fault, boot_in_real_time)
             },
         )
+        .by_name_only(),
+        Scenario::new(
+            "benchmark-real-time-unfenced",
+            "the same link fails for 27 s under Pacemaker without fencing; measures for how long the service runs twice; run only one at a time",
+            link_returns_without_fencing,
+        )
+        .with_pacemaker()
         .by_name_only(),
     ];
     for transport in Transport::ALL {
@@ -179,6 +187,26 @@ fn three_with_lms() -> Conf {
     let mut conf = Conf::with_default_times(3);
     (conf.transport, conf.device.algorithm) = (Transport::Knet, Algorithm::Lms);
     conf
+}
+
+/// The link returns after the majority of a Proxmox VE cluster would have resumed.
+fn link_returns_without_fencing(stage: &Stage<'_>) -> Result<Outcome> {
+    stage.with_cluster_tolerating(Duration::MAX, three_with_lms(), |cluster, outcome| {
+        cluster.watch_rarely()?;
+        let mut service = Service::prepare(cluster, Resource::on(2))?;
+        boot_in_real_time(service.cluster())?;
+        service.start()?;
+        let no_fencing = ["--name", "stonith-enabled", "--update", "false"];
+        let host = service.cluster().node(1)?.host();
+        host.succeed("crm_attribute", &no_fencing)?;
+        service.settle(Duration::from_secs(3))?;
+        let cut = split(service.cluster(), &[2], &[3])?;
+        service.pause_until(cut + Duration::from_secs(27))?;
+        service.cluster().heal()?;
+        service.pause_until(cut + Duration::from_secs(45))?;
+        outcome.add("two writers", service.time_with_two_writers()?);
+        Ok(())
+    })
 }
 
 fn inquorate_node_returns(stage: &Stage<'_>) -> Result<Outcome> {
