@@ -49,21 +49,6 @@ impl Overlap {
         self.ring == Ring::Forming && needs_no_vote && self.length < bound
     }
 
-    /// Returns whether this is a claim below `bound`, by a node whose ring of one has failed to
-    /// form for `wait` since it withdrew the vote.
-    #[must_use]
-    pub fn is_stalled_lone_ring(&self, history: &[Entry], wait: Duration, bound: Duration) -> bool {
-        let is_stalled = |entry: &&Entry| {
-            let status = entry.quorum_status.as_ref();
-            status.is_some_and(|it| it.syncing && it.members.len() == 1 && !it.has(Flag::Cast))
-        };
-        let of_node = |entry: &&Entry| entry.node == self.nodes.0 && entry.at <= self.from;
-        let latest_first = history.iter().rev().filter(of_node);
-        let withdrawal = latest_first.take_while(is_stalled).last();
-        let has_waited = withdrawal.is_some_and(|entry| self.from.since(entry.at) >= wait);
-        self.ring == Ring::Forming && has_waited && self.length < bound
-    }
-
     /// Returns the longest part of the overlap that lies in none of these periods.
     #[must_use]
     pub fn longest_outside(&self, periods: &[Range<Moment>]) -> Duration {
@@ -318,24 +303,6 @@ mod tests {
         assert!(!is_limit(forming(0, 3), QUORATE, 600));
         assert!(!is_limit(forming(0, 3), QUORATE | Flag::Cast as u32, 599));
         assert!(!is_limit(entry(0, 3, &[3], QUORATE), QUORATE, 599));
-    }
-
-    #[test]
-    fn stalled_lone_ring_has_cause_and_bound() {
-        let is_limit = |flags, members: &[u32], served_at, end| {
-            let mut loser = forming(0, 1);
-            let status = loser.quorum_status.as_mut().unwrap();
-            status.flags = flags;
-            status.members = members.iter().copied().map(NodeId).collect();
-            let log = [loser, entry(served_at, 2, &[2, 3], QUORATE)];
-            let [wait, bound] = [200, 600].map(Duration::from_millis);
-            overlaps(&log, Moment::from_millis(end))[0].is_stalled_lone_ring(&log, wait, bound)
-        };
-        assert!(is_limit(0, &[1], 200, 799));
-        assert!(!is_limit(0, &[1], 200, 800));
-        assert!(!is_limit(0, &[1], 199, 700));
-        assert!(!is_limit(0, &[1, 4], 200, 799));
-        assert!(!is_limit(Flag::Cast as u32, &[1], 200, 799));
     }
 
     #[test]

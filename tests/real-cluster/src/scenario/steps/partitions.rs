@@ -3,7 +3,7 @@
 use super::timing::time_without_quorum;
 use crate::clock::Moment;
 use crate::cluster::{Cluster, EVENT_TIMEOUT, Place};
-use crate::conf::{Conf, Device, Transport};
+use crate::conf::{Conf, Device};
 use crate::overlap::{self, late_notification_time};
 use crate::program::Side;
 use crate::quorum_status::Flag;
@@ -172,7 +172,6 @@ pub(in crate::scenario) fn with_random_faults(
 ) -> Result<Outcome> {
     let bound = conf.device.sync_timeout;
     let heartbeat = conf.device.timeout.mul_f64(0.8);
-    let has_knet = conf.transport == Transport::Knet;
     stage.with_cluster_tolerating(bound, conf, |cluster, outcome| {
         act(cluster, outcome)?;
         let entries = cluster.votes().entries();
@@ -187,16 +186,6 @@ pub(in crate::scenario) fn with_random_faults(
         if let Some(longest) = claims.iter().map(|claim| claim.length).max() {
             outcome.add("limit majority-without-arbiter for", longest);
         }
-        let (stalls, others): (Vec<_>, _) = others
-            .into_iter()
-            .partition(|it| has_knet && it.is_stalled_lone_ring(&entries, LONE_RING_WAIT, bound));
-        if let Some(longest) = stalls.iter().map(|claim| claim.length).max() {
-            outcome.add("limit late-notification in a ring of one for", longest);
-        }
         judge_overlaps(cluster, others, TOLERANCE)
     })
 }
-
-/// How long the winners wait for a node that is alone in a ring which does not form: 2 s, less the
-/// [`TOLERANCE`] of the watchers.
-const LONE_RING_WAIT: Duration = Duration::from_millis(1_900);
