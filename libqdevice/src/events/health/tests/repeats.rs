@@ -113,6 +113,34 @@ fn all_clear_waits_longer_after_each_alarm() {
     assert_eq!(world.mails()[N2], format!("{LOST} | ok"));
 }
 
+/// Returns a world that has mailed the sixth alarm of the day about the link of n2, which is up
+/// again.
+fn world_after_six_alarms() -> World {
+    let mut world = limited_world();
+    world.flap(&[N2], 6 * 60, 300);
+    world.flap(&[N2], 31 * 60, 300);
+    assert_eq!(world.mails()[N2], [LOST; 2].join(" | "));
+    world
+}
+
+#[test]
+fn seventh_outage_is_mailed_after_six_hours() {
+    for (seconds, mails) in [(6 * HOUR - 60, ""), (6 * HOUR + 60, LOST)] {
+        let mut world = world_after_six_alarms();
+        world.flap(&[N2], seconds, 0);
+        assert_eq!(world.mails()[N2], mails, "{seconds} s");
+    }
+}
+
+#[test]
+fn sixth_all_clear_is_mailed_after_twelve_hours() {
+    let mut world = world_after_six_alarms();
+    world.run(12 * HOUR - 360);
+    assert_eq!(world.mails(), [""; 3]);
+    world.run(120);
+    assert_eq!(world.mails(), ["ok"; 3]);
+}
+
 #[test]
 fn short_outages_do_not_hide_a_death() {
     for minutes in [6, 20, 60, 240, 360] {
