@@ -18,6 +18,7 @@ postfix_routine() { mail_trial trixie postfix "$routine"; }
 postfix_failures() { mail_trial trixie postfix "$failures"; }
 postfix_delivery() { mail_trial trixie postfix "$delivery"; }
 postfix_planned() { mail_trial trixie postfix 'patch_day node_does_not_return'; }
+postfix_limit() { mail_trial trixie postfix death_after_outages; }
 
 mail_trial() { # SUITE PACKAGE CASES
     local commands=0 token name root=$roots/$1-$2-root
@@ -232,6 +233,32 @@ node_does_not_return() {
     announces "it returns" 'ok|ok|'
 }
 
+# Four splits in a row reach the limit on mails, which must not hide the death of a node.
+death_after_outages() {
+    local round begin
+    for round in 1 2 3; do
+        isolated on
+        announces "split $round" 'degraded|degraded|inquorate'
+        isolated off
+        # The all-clear for a problem that has returned takes two minutes.
+        [ $round = 1 ] || sleep 110
+        announces "its end" 'ok|ok|ok'
+    done
+    splits Yes No
+    tries=600 soon "the level is ok again" on node1 \
+        'busctl get-property org.corosync.Qdevice1 /org/corosync/Qdevice1 org.corosync.Qdevice1.Net HealthLevel | grep -w ok'
+    sleep 25
+    check "the fourth all-clear is held back" last_mail_says node1 '(degraded)'
+    forget_news
+
+    begin=$SECONDS
+    loses_power node2 3
+    tries=720 soon "the death of node2 is mailed" has_news mails 'degraded|degraded|'
+    check "that took $((SECONDS - begin)) s, at most six minutes" test $((SECONDS - begin)) -le 360
+    boots node2
+    tries=120 soon "it returns" votes 2
+}
+
 lost_arbiter() {
     ip -n "$lan-server" route add blackhole 10.0.0.2/31
     kill -KILL "$(cat "$SB_DIR/server/init.pid")"
@@ -289,4 +316,5 @@ power_cut() {
     announces "a power cut that is over" '||'
 }
 
-run_trials exim_routine exim_failures exim_delivery postfix_routine postfix_failures postfix_delivery postfix_planned
+run_trials exim_routine exim_failures exim_delivery postfix_routine postfix_failures postfix_delivery \
+    postfix_planned postfix_limit
