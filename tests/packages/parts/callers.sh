@@ -164,5 +164,7 @@ pcs_steps() {
 # Also records what pcs has done to the units.
 records_pcs() { # MACHINE WORDS
     records "$1" "/usr/sbin/pcs $2"
+    # A stop leaves the C daemon's unit failed if its heuristics worker happens to end first.
+    [ "$make" = ours ] || on "$1" 'systemctl reset-failed corosync-qdevice' 2>/dev/null
     records "$1" 'systemctl show -p ActiveState,UnitFileState corosync-qnetd corosync-qdevice'
 }
