@@ -12,6 +12,7 @@ use running_votes::RunningVotes;
 /// Configuration and corosync state of this node. The guard and the policy read it, but only the
 /// `node` module changes it.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
+#[expect(clippy::struct_excessive_bools, reason = "they are independent facts")]
 pub struct Local {
     pub(super) config: ClientConfig,
     /// Vote counts derived from `config`.
