@@ -148,6 +148,7 @@ is_gone() { ! kill -0 "$1"; }
 has_corosync() { corosync-quorumtool -s | grep -q '^Nodes:'; }
 has_started() { corosync-qnetd-tool -s || is_gone "$server"; }
 has_vote() { corosync-qnetd-tool -lv | grep -q 'Vote:.*[^N]ACK'; }
+knows_quorum() { "$ours/corosync-qnetd-tool" -lv --json | grep -q '"quorate": *true'; }
 has_failed() { is_gone "$server" || is_gone "$client" || grep -qE 'before reconnect|Reconnecting|TLS handshake|rejected this' node.log; }
 has_result() { has_vote || has_failed; }
 
@@ -175,6 +176,8 @@ pairing() {
     soon has_result
     if has_vote >/dev/null 2>&1; then
         echo 'result +' >&3
+        # The node reports its quorum a moment after the vote, and doctor complains until then.
+        [ "$2" = c ] || soon knows_quorum
         [ "$1" = c ] || diagnose corosync-qdevice-net-certutil corosync-qdevice-tool
         [ "$2" = c ] || diagnose corosync-qnetd-certutil corosync-qnetd-tool
     else
