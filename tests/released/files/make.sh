@@ -29,6 +29,7 @@ done
 server=/etc/corosync/qnetd/nssdb
 node=/etc/corosync/qdevice/net/nssdb
 on_server() { "$programs/corosync-qnetd-certutil" "$@"; }
+tool() { "$programs/corosync-qnetd-tool" "$@"; }
 on_node() { "$programs/corosync-qdevice-net-certutil" "$@"; }
 
 on_server -i
@@ -36,14 +37,17 @@ on_node -i -c $server/qnetd-cacert.crt
 on_node -r -n demo
 on_server -s -c $node/qdevice-net-node.crq -n demo
 on_node -M -c $server/cluster-demo.crt
-on_server --revoke --fingerprint "$(printf '%064d' 1)"
+tool certs revoke --yes --fingerprint "$(printf '%064d' 1)"
 printf '# Stolen from the rack, says Zoe\n%064d backup of 2019\n' 2 >> $server/revoked.txt
-if on_server --help | grep -q -- --token; then
-    on_server --bundle -n pasted > "$work/bundle"
-    on_server --token -n new --host 127.0.0.1 --ttl 30d | sed 's/.* //' > "$folder/token.txt"
-    on_server --backup "$folder/backup.tar"
-fi
-on_server --list --json > "$folder/server.json"
+on_server --bundle -n pasted > "$work/bundle"
+"$programs/corosync-qnetd" -f -S state_file="$work/first-state.json" &
+arbiter=$!
+until tool -s; do sleep 0.1; done
+tool token new --host 127.0.0.1 --ttl 30d | sed -n 's/.*-tool join //p' > "$folder/token.txt"
+kill "$arbiter"
+wait "$arbiter"
+on_server --backup "$folder/backup.tar"
+tool certs list --json > "$folder/server.json"
 on_node --list --json > "$folder/node.json"
 
 # The mail server is down, so any mail stays in the health files.
@@ -61,12 +65,10 @@ device=$!
 exec 3> "$work/events"
 echo 'ring 1/4 sees 1' >&3
 until grep -q 'cast for' "$work/reports"; do sleep 0.1; done
-if "$programs/corosync-qnetd-tool" --help | grep -q forget; then
-    # Both daemons raise an alarm about node 2.
-    for file in "$work/node/servers.health" /var/lib/corosync-qnetd/state.health; do
-        until grep -qs '"open":{' "$file"; do sleep 1; done
-    done
-fi
+# Both daemons raise an alarm about node 2.
+for file in "$work/node/servers.health" /var/lib/corosync-qnetd/state.health; do
+    until grep -qs '"open":{' "$file"; do sleep 1; done
+done
 kill "$arbiter"
 wait "$arbiter"
 # The device restarts and leaves its vote. 73f043d has no such signal and just ends.
@@ -79,8 +81,6 @@ cp /var/lib/corosync-qnetd/state.* "$folder"
 for file in servers.json servers.health lock.vote; do
     [ ! -e "$work/node/$file" ] || cp "$work/node/$file" "$folder"
 done
-
-"$programs/corosync-qnetd-tool" --help | grep -q -- --take-over || exit 0
 
 # Two nodes agree on three arbiters. Then node 1 is alone with a fourth, which takes over.
 start_arbiter() {
@@ -112,7 +112,7 @@ cp "$stored" "$folder/agreement.json"
 stop_all
 start_arbiter 4
 start_node 1 127.0.0.4 'ring 1/8 sees 1'
-until "$programs/corosync-qnetd-tool" -p "$work/socket4" --take-over -c loopback; do sleep 1; done
+until tool -p "$work/socket4" take-over loopback --yes; do sleep 1; done
 until grep -q '"former"' "$stored"; do sleep 0.1; done
 cp "$stored" "$folder/agreement-taken-over.json"
 stop_all
@@ -131,6 +131,23 @@ done
 stop_all
 cp "$work/node1/servers.health" "$folder/unstable-servers.health"
 cp "$work/state1.health" "$folder/unstable-state.health"
+
+# The mail server accepts the alarm about node 2, so both daemons record it for their mail limit.
+# Releases before 0130039a have no such limit. A daemon of root runs its hooks as another user.
+chmod 711 "$work"
+rm -f "$work"/state1.* "$work"/node?/servers.*
+for hooks in /etc/corosync/qnetd/hooks.d "$work/node1/hooks.d"; do
+    printf '#!/bin/sh\n# corosync-hook: mail\ncat > /dev/null\n' | install -D /dev/stdin "$hooks/mail"
+done
+start_arbiter 1
+start_node 1 127.0.0.1 'ring 1/4 sees 1'
+for _ in $(seq 180); do
+    [ "$(grep -ls '"limits"' "$work/node1/servers.health" "$work/state1.health" | wc -l)" != 2 ] || break
+    sleep 1
+done
+stop_all
+cp "$work/node1/servers.health" "$folder/limited-servers.health"
+cp "$work/state1.health" "$folder/limited-state.health"
 
 # Node 1 starts with the first agreement on a real corosync, and adds its addresses.
 mount -t tmpfs tmpfs /dev/shm
