@@ -290,7 +290,7 @@ pub(crate) fn source(index: usize) -> SocketAddr {
 const AT_ONCE: usize = 64;
 
 /// Default connection timeout of qdevice.
-const CONNECT_TIMEOUT: Micros = 8 * clock::SECOND;
+pub(crate) const CONNECT_TIMEOUT: Micros = 8 * clock::SECOND;
 
 /// Longest delay before qdevice reconnects, in microseconds.
-const MAX_RECONNECT_DELAY: u32 = 4_500_000;
+pub(crate) const MAX_RECONNECT_DELAY: u32 = 4_500_000;

@@ -316,6 +316,7 @@ fn admitted(index: usize, follows: &[u8]) -> Vec<u8> {
     let preinit = Message::PreInit(PreInit {
         seq: Some(1),
         cluster: Some("hostile".into()),
+        ..PreInit::default()
     });
     let node = u32::try_from(index + 1).unwrap_or(u32::MAX);
     let init = crate::member::init(2, node);

@@ -1,29 +1,29 @@
+use crate::member;
 use anyhow::Result;
 use chrono::Utc;
 use libqdevice::certs::{
-    AUTHORITY_NICKNAME, Authority, CertifiedName, Credential, Database, KeyKind, Request,
-    SERVER_NICKNAME, Side, generate_key,
+    AUTHORITY_NICKNAME, Authority, CertifiedName, Database, Key, KeyKind, Request, SERVER_NICKNAME,
+    Side, generate_key,
 };
+use openssl::x509::X509;
 use std::fs;
 use std::path::Path;
 use tempfile::TempDir;
 
-/// Cluster name of all TLS clients.
-pub(crate) const CLUSTER: &str = "fleet";
-
-/// Certificate database of the server, and the clients' certificate. Dropping it removes the files.
+/// Certificate database of the server, and the clients' certificates. Dropping it deletes them.
 pub(crate) struct Keys {
     dir: TempDir,
-    pub(crate) cluster: Credential,
+    /// One certificate for each cluster.
+    pub(crate) certificates: Vec<X509>,
+    /// Key of all clusters. The server cannot profit from this, and RSA keys take long to generate.
+    pub(crate) cluster_key: Key,
 }
 
 impl Keys {
-    /// Creates the certificates. `kind` is the key type of the CA and the server.
-    ///
-    /// The clients use P-256, which costs them little CPU.
-    pub(crate) fn make(kind: KeyKind) -> Result<Self> {
+    /// Creates the certificates. `kind` is the key type of the server and of the clusters.
+    pub(crate) fn make(of_authority: KeyKind, kind: KeyKind, clusters: usize) -> Result<Self> {
         let dir = TempDir::new()?;
-        let authority = Authority::new(generate_key(kind)?, Utc::now())?;
+        let authority = Authority::new(generate_key(of_authority)?, Utc::now())?;
         let key = generate_key(kind)?;
         let server = authority.certify_server(&key, Utc::now())?;
         let database = Database::create(dir.path())?;
@@ -36,12 +36,17 @@ impl Keys {
             dir.path().join("pkcs11.txt"),
             Database::module_list(dir.path()),
         )?;
-        let key = generate_key(KeyKind::P256)?;
-        let name = CertifiedName::parse(CLUSTER.as_bytes())?;
-        let certificate = authority.certify_cluster(&Request::new(&name, &key)?, Utc::now())?;
+        let cluster_key = generate_key(kind)?;
+        let mut certificates = Vec::new();
+        for cluster in 0..clusters {
+            let name = CertifiedName::parse(member::name(cluster).as_bytes())?;
+            let request = Request::new(&name, &cluster_key)?;
+            certificates.push(authority.certify_cluster(&request, Utc::now())?);
+        }
         Ok(Self {
             dir,
-            cluster: Credential { certificate, key },
+            certificates,
+            cluster_key,
         })
     }
 

@@ -6,7 +6,7 @@ use crate::clock::{self, MILLISECOND, Micros, SECOND, number};
 use crate::figures::{Figures, percentile};
 use crate::fleet::{Fleet, OnLoss};
 use crate::member::FIRST_RING;
-use crate::server::{Program, Server, ToolReply};
+use crate::server::{BACKLOG, Program, Server, ToolReply};
 use anyhow::{Context as _, Result};
 use libqdevice::base::{RingId, Vote};
 
@@ -218,14 +218,6 @@ fn list(
     note(&format!("{name}: longest echo meanwhile (ms)"), worst);
     Ok(reply.lines)
 }
-
-/// Settings without which the C server cannot handle this load.
-///
-/// - `listen_backlog`: with the default of 10, most of the measured time would be connection
-///   retries.
-/// - `dpd_interval_coefficient`: with the default of 1.5, the C server disconnects clients that it
-///   has not served yet, and finally crashes.
-const BACKLOG: &str = "listen_backlog=4096,dpd_interval_coefficient=60";
 
 /// Time limit for connecting all clients and for listing all clusters. The C server needs minutes.
 const STORM_TIME_LIMIT: Micros = 300 * SECOND;

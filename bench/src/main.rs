@@ -5,6 +5,8 @@
 
 mod bus;
 mod clock;
+#[cfg(feature = "commands")]
+mod commands;
 mod encrypted;
 mod figures;
 mod fleet;
@@ -15,6 +17,7 @@ mod member;
 mod page;
 mod plot;
 mod server;
+mod tls_client;
 
 use anyhow::{Context as _, Result, ensure};
 use clap::builder::RangedU64ValueParser;
@@ -26,9 +29,15 @@ use libqdevice::certs::KeyKind;
 use load::Load;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use server::Program;
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 fn main() -> Result<()> {
+    #[cfg(feature = "commands")]
+    if std::env::args().nth(1).as_deref() == Some("commands") {
+        raise_descriptor_limit()?;
+        return commands::run(&commands::command().get_matches_from(std::env::args().skip(1)));
+    }
     let words = command().get_matches();
     let csv: Option<&PathBuf> = words.get_one("csv");
     let mut figures = Figures::default();
@@ -49,16 +58,16 @@ fn main() -> Result<()> {
 fn run(words: &ArgMatches, what: &str, csv: Option<&PathBuf>, figures: &mut Figures) -> Result<()> {
     raise_descriptor_limit()?;
     let mut programs = vec![program(words, "C")?, program(words, "ours")?];
-    if matches!(what, "load" | "storm") {
+    if matches!(what, "load" | "storm" | "tls") {
         programs.push(Program {
             name: "floor",
             path: std::env::current_exe()?.with_file_name("floor"),
         });
     }
-    let only: Option<&String> = words.get_one("only");
+    let only: Vec<&String> = words.get_many("only").context("has a default")?.collect();
     let programs = programs
         .iter()
-        .filter(|program| only.is_none_or(|only| only == program.name));
+        .filter(|program| only.iter().any(|name| *name == program.name));
     let rounds: usize = *words.get_one("rounds").context("has a default")?;
     let splits: usize = *words.get_one("splits").context("has a default")?;
     let neighbours: &String = words.get_one("neighbours").context("has a default")?;
@@ -68,14 +77,16 @@ fn run(words: &ArgMatches, what: &str, csv: Option<&PathBuf>, figures: &mut Figu
         .context("has a default")?
         .copied()
         .collect();
-    let kinds = [("RSA-2048", KeyKind::Rsa(2048)), ("P-256", KeyKind::P256)];
-    let keys = match what {
-        "tls" => kinds
-            .iter()
-            .map(|(name, kind)| Ok((*name, Keys::make(*kind)?)))
-            .collect::<Result<Vec<_>>>()?,
-        _ => Vec::new(),
-    };
+    let share: u32 = *words.get_one("share").context("has a default")?;
+    let mut keys = BTreeMap::new();
+    if matches!(what, "tls" | "overload") {
+        // One more cluster is connected before the others.
+        let clusters = clients.iter().max().context("has a default")? / 2 + 1;
+        for program in programs.clone() {
+            let (of_authority, kind) = key_kinds(words, program);
+            keys.insert(program.name, Keys::make(of_authority, kind, clusters)?);
+        }
+    }
     for round in 0..rounds {
         for &clients in &clients {
             for program in programs.clone() {
@@ -95,10 +106,9 @@ fn run(words: &ArgMatches, what: &str, csv: Option<&PathBuf>, figures: &mut Figu
                     "hostile" => {
                         hostile::measure(clients, steady, neighbours, program, figures)?;
                     }
-                    "tls" => {
-                        for (kind, keys) in &keys {
-                            encrypted::storm(clients, keys, kind, program, figures)?;
-                        }
+                    "tls" => encrypted::storm(clients, &keys[name], program, figures)?,
+                    "overload" => {
+                        encrypted::overload(clients, share, &keys[name], program, figures)?;
                     }
                     _ => load.measure(program, figures)?,
                 }
@@ -109,6 +119,17 @@ fn run(words: &ArgMatches, what: &str, csv: Option<&PathBuf>, figures: &mut Figu
         }
     }
     Ok(())
+}
+
+/// Returns the key types of the CA and of the daemons. By default, these are what the certificate
+/// programs of that version create.
+fn key_kinds(words: &ArgMatches, program: &Program) -> (KeyKind, KeyKind) {
+    let chosen: Option<&String> = words.get_one("key-type");
+    match chosen.and_then(|name| KeyKind::named(name)) {
+        Some(kind) => (KeyKind::OF_AUTHORITY, kind),
+        None if program.name == "C" => (KeyKind::Rsa(2048), KeyKind::Rsa(2048)),
+        None => (KeyKind::OF_AUTHORITY, KeyKind::default()),
+    }
 }
 
 fn command() -> Command {
@@ -123,7 +144,7 @@ fn command() -> Command {
     Command::new("bench")
         .about("Compares our server and the C server with many clusters")
         .arg(Arg::new("what").required(true).value_parser([
-            "load", "storm", "real", "dbus", "hostile", "tls", "table", "page",
+            "load", "storm", "real", "dbus", "hostile", "tls", "overload", "table", "page",
         ]))
         .arg(
             Arg::new("clients")
@@ -163,14 +184,29 @@ fn command() -> Command {
         .arg(
             Arg::new("only")
                 .long("only")
+                .default_value("C,ours,floor")
+                .value_delimiter(',')
                 .value_parser(["ours", "C", "floor"])
-                .help("Measures only this program"),
+                .help("Measures only these programs"),
         )
         .arg(
             Arg::new("neighbours")
                 .long("neighbours")
                 .default_value("")
                 .help("Measures only groups of hostile clients whose name starts with this"),
+        )
+        .arg(
+            Arg::new("key-type")
+                .long("key-type")
+                .value_parser(KeyKind::NAMES.map(|(name, _)| name))
+                .help("Key type of the servers and the clients [default: that of each version]"),
+        )
+        .arg(
+            Arg::new("share")
+                .long("share")
+                .default_value("10")
+                .value_parser(value_parser!(u32).range(1..))
+                .help("In an overload, the server gets one core divided by this number"),
         )
         .arg(path("ours", "target/release/corosync-qnetd"))
         .arg(path("C", "/usr/bin/corosync-qnetd"))

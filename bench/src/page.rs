@@ -8,9 +8,20 @@ use std::fs;
 use std::path::Path;
 
 /// Text, figure and number of clients of each result.
-const RESULTS: [(&str, &str, u64); 5] = [
+const RESULTS: [(&str, &str, u64); 8] = [
     (
-        "Time until every node has its vote when all connect at once (s)",
+        "With TLS, time until 2,000 nodes are admitted (s)",
+        TLS_STORM,
+        2000,
+    ),
+    ("With TLS, CPU time for each of them (ms)", TLS_CPU, 2000),
+    (
+        "With TLS, memory for each of them (KiB)",
+        "TLS: memory per client (KiB)",
+        2000,
+    ),
+    (
+        "Without TLS, time until 10,000 nodes have their vote (s)",
         "storm: time to the last first vote (s)",
         10_000,
     ),
@@ -37,7 +48,9 @@ const RESULTS: [(&str, &str, u64); 5] = [
 ];
 
 /// Text, figure and numbers of clients of each cost that is compared with other servers.
-const RATIOS: [(&str, &str, &[u64]); 4] = [
+const RATIOS: [(&str, &str, &[u64]); 6] = [
+    ("Time until all are admitted with TLS", TLS_STORM, &[2000]),
+    ("CPU time per connecting node with TLS", TLS_CPU, &[2000]),
     (
         "CPU time per connecting node",
         "storm: CPU per client (us)",
@@ -47,10 +60,13 @@ const RATIOS: [(&str, &str, &[u64]); 4] = [
     ("Memory per node", "storm: memory per client (KiB)", SIZES),
     (
         "CPU time to start with TLS",
-        "TLS RSA-2048: CPU to start (ms)",
-        &[100],
+        "TLS: CPU to start (ms)",
+        &[2000],
     ),
 ];
+
+const TLS_STORM: &str = "TLS: time to the last admission (s)";
+const TLS_CPU: &str = "TLS: CPU per admitted node (ms)";
 
 const SIZES: &[u64] = &[100, 2000, 10_000];
 

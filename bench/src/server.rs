@@ -1,6 +1,7 @@
 use crate::clock;
 use crate::keys::Keys;
 use anyhow::{Context as _, Result, bail};
+use rustix::process::Signal;
 use std::fs;
 use std::io::{Read as _, Write as _};
 use std::net::{SocketAddr, TcpListener};
@@ -12,6 +13,14 @@ use tempfile::TempDir;
 use test_support::bus::Bus;
 use test_support::process::Process;
 use test_support::servers::write_clean_state;
+
+/// Settings without which the C server cannot handle this load.
+///
+/// - `listen_backlog`: with the default of 10, most of the measured time would be connection
+///   retries.
+/// - `dpd_interval_coefficient`: with the default of 1.5, the C server disconnects clients that it
+///   has not served yet, and finally crashes.
+pub(crate) const BACKLOG: &str = "listen_backlog=4096,dpd_interval_coefficient=60";
 
 /// Server program to measure.
 #[derive(Debug, Clone)]
@@ -49,7 +58,7 @@ impl Server {
 
     /// Starts a server that requires TLS and client certificates.
     pub(crate) fn with_tls(program: &Program, keys: &Keys) -> Result<Self> {
-        let settings = format!("nss_db_dir={},listen_backlog=4096", keys.dir().display());
+        let settings = format!("nss_db_dir={},{BACKLOG}", keys.dir().display());
         let port = TcpListener::bind("127.0.0.1:0")?.local_addr()?.port();
         Self::start(program, &settings, &["-s", "req"], port)
     }
@@ -111,6 +120,30 @@ impl Server {
             bail!("{}: {log}", program.path.display());
         }
         Ok(server)
+    }
+
+    /// Runs `work` while the server gets one `share`th of a core, as with a CPU quota of systemd.
+    ///
+    /// The server is stopped as soon as it has used up its part of each period.
+    pub(crate) fn slowed(
+        &self,
+        share: u32,
+        work: impl FnOnce() -> Result<()> + Send,
+    ) -> Result<()> {
+        std::thread::scope(|scope| {
+            let work = scope.spawn(work);
+            let (began, cpu) = (clock::now(), self.cpu()?);
+            while !work.is_finished() {
+                let allowed = clock::seconds(clock::now() - began) / f64::from(share);
+                let has_time = self.cpu()? - cpu < allowed;
+                self.child
+                    .signal(if has_time { Signal::CONT } else { Signal::STOP })?;
+                #[expect(clippy::disallowed_methods, reason = "this is the period of the quota")]
+                std::thread::sleep(Duration::from_millis(2));
+            }
+            work.join()
+                .map_err(|_| anyhow::anyhow!("the measurement panicked"))?
+        })
     }
 
     /// Returns the CPU time of the server's threads, in seconds. Without threads that have ended.

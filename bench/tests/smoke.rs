@@ -48,6 +48,18 @@ fn storm_ends_after_the_heartbeats() {
 }
 
 #[test]
+fn all_servers_admit_clients_with_tls() {
+    let Some(server) = server() else {
+        return;
+    };
+    for (arguments, servers) in [(&["tls"][..], 3), (&["overload", "--share", "2"], 2)] {
+        let text = measure(&server, arguments);
+        let row = text.lines().find(|row| row.contains(": admitted nodes"));
+        assert_eq!(row.unwrap().matches(" 20.0 ").count(), servers, "{text}");
+    }
+}
+
+#[test]
 fn measures_few_clients_on_a_bus() {
     if test_support::skip::without(&["dbus-daemon", "busctl"]) {
         return;
@@ -108,4 +120,39 @@ fn killed_benchmark_leaves_no_server() {
     let (over, end) = mpsc::channel();
     std::thread::spawn(move || over.send(output.read_to_end(&mut Vec::new()).is_ok()));
     assert_eq!(end.recv_timeout(Duration::from_secs(20)), Ok(true));
+}
+
+#[cfg(feature = "commands")]
+#[test]
+fn every_command_runs_on_a_small_cluster() {
+    let missing = real_cluster::program::missing_system();
+    if !missing.is_empty() {
+        return test_support::skip::because(missing.join(", "));
+    }
+    if test_support::skip::without(&["dbus-daemon", "busctl", "openssl"]) {
+        return;
+    }
+    test_support::servers::build_missing(&[
+        "corosync-qnetd",
+        "corosync-qnetd-tool",
+        "corosync-qnetd-certutil",
+        "corosync-qdevice",
+        "corosync-qdevice-tool",
+        "real-cluster",
+    ]);
+    let output = Command::new(env!("CARGO_BIN_EXE_bench"))
+        .args("commands --nodes 2 --clusters 2 --certificates 2 --rounds 1 --programs".split(' '))
+        .arg(test_support::servers::build_directory())
+        .output()
+        .unwrap();
+    let table = String::from_utf8_lossy(&output.stdout);
+    assert!(table.contains("| node: `forecast` |"), "{output:?}");
+    // The others refuse by design, or warn about the clusters without TLS.
+    for row in table.lines().filter(|row| row.contains(", exit ")) {
+        let expected = ["force-quorum", "/dev/urandom", "arbiter: `doctor`"];
+        assert!(
+            expected.iter().any(|it| row.contains(it)),
+            "{row}: {output:?}"
+        );
+    }
 }

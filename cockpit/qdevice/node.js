@@ -70,7 +70,7 @@ async function showVerdict() {
 
 /** Lists what happens after each single failure. */
 async function showForecast() {
-    const forecast = await report("corosync-qdevice-tool", "--forecast");
+    const forecast = await report("corosync-qdevice-tool", "forecast");
     /** @type {string[]} */
     const sentences = forecast.sentences ?? [];
     $("forecast").replaceChildren(...sentences.map(text => h("li", {}, text)));
@@ -101,7 +101,7 @@ async function showStatus() {
 /** Runs the doctor and lists what it found, problems first. */
 async function examine() {
     /** @type {{findings?: {severity: string, text: string, remedy?: string}[]}} */
-    const { findings = [{ severity: "error", text: "Cannot run corosync-qdevice-tool doctor." }] } = await report("corosync-qdevice-tool", "--doctor");
+    const { findings = [{ severity: "error", text: "Cannot run corosync-qdevice-tool doctor." }] } = await report("corosync-qdevice-tool", "doctor");
     const passed = findings.filter(finding => finding.severity === "ok");
     const problems = ["error", "warning"].flatMap(severity => findings.filter(finding => finding.severity === severity));
     $("findings").replaceChildren(

@@ -2,14 +2,13 @@
 complete -c corosync-qdevice-net-certutil -l join -d 'Join using a token (- for standard input)' -r -f
 complete -c corosync-qdevice-net-certutil -s c -d 'File to import (with -i, -M and -m)' -r -F
 complete -c corosync-qdevice-net-certutil -s n -d 'Name of the cluster' -r -f
-complete -c corosync-qdevice-net-certutil -l key-type -d 'New keys: rsa3072 (default), rsa2048, rsa4096, p256' -r -f -a "rsa3072\t''
+complete -c corosync-qdevice-net-certutil -l key-type -d 'New keys: p256 (default), rsa2048, rsa3072, rsa4096' -r -f -a "p256\t''
 rsa2048\t''
-rsa4096\t''
-p256\t''"
+rsa3072\t''
+rsa4096\t''"
 complete -c corosync-qdevice-net-certutil -l database -d 'Use the database in this directory' -r -f
 complete -c corosync-qdevice-net-certutil -s S -d 'Command to use in place of ssh' -r -f -a "(__fish_complete_command)"
 complete -c corosync-qdevice-net-certutil -s C -d 'Command to use in place of scp' -r -f -a "(__fish_complete_command)"
-complete -c corosync-qdevice-net-certutil -l configure -d 'Add the device to corosync.conf (--join, or hosts)'
 complete -c corosync-qdevice-net-certutil -s Q -d 'Quick start: enrol all hosts over ssh (with -n)'
 complete -c corosync-qdevice-net-certutil -s i -d 'Create the node\'s database (with -c)'
 complete -c corosync-qdevice-net-certutil -s r -d 'Create a key and a certificate request (with -n)'

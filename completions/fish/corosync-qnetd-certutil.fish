@@ -6,31 +6,18 @@ end
 complete -c corosync-qnetd-certutil -l backup -d 'Back up this arbiter\'s identity to a file' -r -f
 complete -c corosync-qnetd-certutil -l restore -d 'Restore the arbiter\'s identity from a file' -r -f
 complete -c corosync-qnetd-certutil -l move -d 'Back up the identity and stop permanently' -r -f
-complete -c corosync-qnetd-certutil -l host -d 'Address at which nodes reach this arbiter' -r -f
-complete -c corosync-qnetd-certutil -l ttl -d 'Lifetime, such as 30m or 2d. Default: 1h' -r -f
-complete -c corosync-qnetd-certutil -l uses -d 'Maximum number of nodes. Default: 16' -r -f
-complete -c corosync-qnetd-certutil -s c -d 'Request to sign, or certificate to renew or revoke' -r -F
+complete -c corosync-qnetd-certutil -s c -d 'Request to sign' -r -F
 complete -c corosync-qnetd-certutil -s n -d 'Name of the cluster' -r -f -a "(_corosync_qnetd_certutil_clusters)"
-complete -c corosync-qnetd-certutil -l node -d 'Revoke only the certificates of this node (with -n)' -r -f -a "(_corosync_qnetd_certutil_clusters)"
-complete -c corosync-qnetd-certutil -l fingerprint -d 'Certificate to revoke, as shown by --list' -r -f
-complete -c corosync-qnetd-certutil -l days -d 'Lifetime (with -s and --renew). Default: 100 years' -r -f
-complete -c corosync-qnetd-certutil -l key-type -d 'With -i: rsa3072 (default), rsa2048, rsa4096, p256' -r -f -a "rsa3072\t''
+complete -c corosync-qnetd-certutil -l days -d 'Lifetime (with -s). Default: 100 years' -r -f
+complete -c corosync-qnetd-certutil -l key-type -d 'Both keys of -i: p256, rsa2048, rsa3072, rsa4096' -r -f -a "p256\t''
 rsa2048\t''
-rsa4096\t''
-p256\t''"
+rsa3072\t''
+rsa4096\t''"
 complete -c corosync-qnetd-certutil -l database -d 'Use the database in this directory' -r -f
 complete -c corosync-qnetd-certutil -s i -d 'Create the CA and the arbiter\'s certificate'
 complete -c corosync-qnetd-certutil -s s -d 'Sign a cluster\'s request (with -c and -n)'
-complete -c corosync-qnetd-certutil -l token -d 'Print a command that enrols a node (with -n)'
-complete -c corosync-qnetd-certutil -l revoke-tokens -d 'Revoke all tokens of a cluster (-n)'
 complete -c corosync-qnetd-certutil -l bundle -d 'Print text to paste on nodes to enrol them (with -n)'
-complete -c corosync-qnetd-certutil -l list -d 'List all certificates'
-complete -c corosync-qnetd-certutil -l check -d 'Check for problems and suggest fixes'
-complete -c corosync-qnetd-certutil -l renew -d 'Renew the arbiter\'s or a cluster\'s (-n) certificate'
-complete -c corosync-qnetd-certutil -l revoke -d 'Revoke certificates (-n, -c or --fingerprint)'
-complete -c corosync-qnetd-certutil -l add -d 'Allow a cluster that is already enrolled'
 complete -c corosync-qnetd-certutil -s G -d 'Do not make new files group-writable'
-complete -c corosync-qnetd-certutil -l json -d 'Print JSON (with --list, --check and --token)'
 complete -c corosync-qnetd-certutil -s h -d 'Show the short usage text'
 complete -c corosync-qnetd-certutil -l help -d 'Show this help'
 complete -c corosync-qnetd-certutil -l version -d 'Show the version'

@@ -9,7 +9,7 @@ end
 
 # Print an optspec for argparse to handle cmd's options that are independent of any subcommand.
 function __fish_corosync_qnetd_tool_global_optspecs
-    string join \n json p/socket= h/help version s l c= doctor explain history what-if= without= security take-over watch metrics prometheus metrics-listen= v table H
+    string join \n json p/socket= h/help version s l c= metrics prometheus metrics-listen= v H
 end
 
 function __fish_corosync_qnetd_tool_needs_command
@@ -34,25 +34,16 @@ function __fish_corosync_qnetd_tool_using_subcommand
 end
 
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -s p -l socket -d 'Path to the daemon\'s local socket' -r -F
-complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -s c -d 'Cluster name (optional if only one is connected)' -r -f -a "(_corosync_qnetd_tool_clusters)"
-complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -l what-if -d 'Predict the vote for a split' -r -f
-complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -l without -d 'With --what-if: nodes cut off from the arbiter' -r -f
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -s c -d 'With -l, list only this cluster' -r -f -a "(_corosync_qnetd_tool_clusters)"
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -l metrics-listen -d 'Serve metrics over HTTP on a loopback address' -r -f
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -l json -d 'Print JSON'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -s h -l help -d 'Show this help'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -l version -d 'Show the version'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -s s -d 'Show the status of the daemon'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -s l -d 'List the connected clusters and their nodes'
-complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -l doctor -d 'Diagnose problems and suggest fixes'
-complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -l explain -d 'Explain who has the vote and why'
-complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -l history -d 'Show the latest decisions'
-complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -l security -d 'Show how many clients use TLS and certificates'
-complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -l take-over -d 'Take over from a stopped arbiter (with -c)'
-complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -l watch -d 'Show events as they happen'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -l metrics -d 'Print metrics in OpenMetrics format'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -l prometheus -d 'Print metrics for node_exporter and promtool'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -s v -d 'Show more details'
-complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -l table -d 'Print a table'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -s H -d 'Shut the daemon down'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -f -a "status" -d 'Show whether each cluster is quorate and would keep the vote'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -f -a "doctor" -d 'Diagnose problems with the arbiter and suggest fixes'
@@ -69,10 +60,11 @@ complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -f
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -f -a "backup" -d 'Back up the arbiter\'s keys and certificates to a file'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -f -a "restore" -d 'Restore the keys and certificates from a backup'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -f -a "take-over" -d 'Stop waiting for offline nodes after replacing an arbiter'
-complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -f -a "forget" -d 'Stop reporting a lost cluster that no longer uses this arbiter'
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -f -a "forget" -d 'Stop reporting a lost cluster, and let other nodes use its name'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -f -a "shutdown" -d 'Shut the daemon down'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand status" -l timeout -d 'Finish within this time, skipping any checks that take longer' -r
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand status" -s p -l socket -d 'Path to the daemon\'s local socket' -r -F
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand status" -l table -d 'Show the settings and counters of the daemon instead'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand status" -l json -d 'Print JSON'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand status" -s h -l help -d 'Show this help'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand doctor" -s p -l socket -d 'Path to the daemon\'s local socket' -r -F
@@ -119,25 +111,33 @@ complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand 
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand token" -s y -l yes -d 'Do not ask for confirmation before a dangerous step'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand token" -l json -d 'Print JSON'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand token" -s h -l help -d 'Show this help'
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand certs; and not __fish_seen_subcommand_from list renew revoke" -l database -d 'Use the database in this directory instead of the daemon\'s' -r -f -a "(__fish_complete_directories)"
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand certs; and not __fish_seen_subcommand_from list renew revoke" -s p -l socket -d 'Path to the daemon\'s local socket' -r -F
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand certs; and not __fish_seen_subcommand_from list renew revoke" -l json -d 'Print JSON'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand certs; and not __fish_seen_subcommand_from list renew revoke" -s h -l help -d 'Show this help'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand certs; and not __fish_seen_subcommand_from list renew revoke" -f -a "list" -d 'List the certificates of the arbiter and of all clusters'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand certs; and not __fish_seen_subcommand_from list renew revoke" -f -a "renew" -d 'Renew the arbiter\'s certificate or a cluster\'s certificates'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand certs; and not __fish_seen_subcommand_from list renew revoke" -f -a "revoke" -d 'Lock out a cluster, a node or one certificate'
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand certs; and __fish_seen_subcommand_from list" -l database -d 'Use the database in this directory instead of the daemon\'s' -r -f -a "(__fish_complete_directories)"
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand certs; and __fish_seen_subcommand_from list" -s p -l socket -d 'Path to the daemon\'s local socket' -r -F
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand certs; and __fish_seen_subcommand_from list" -l json -d 'Print JSON'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand certs; and __fish_seen_subcommand_from list" -s h -l help -d 'Show this help'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand certs; and __fish_seen_subcommand_from renew" -l host -d 'Address the nodes use for this arbiter, with :PORT if needed' -r
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand certs; and __fish_seen_subcommand_from renew" -l ttl -d 'Lifetime of the token, such as 30m or 2d' -r
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand certs; and __fish_seen_subcommand_from renew" -l uses -d 'Number of nodes that can use the token' -r
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand certs; and __fish_seen_subcommand_from renew" -l file -d 'With --shared, read the old certificate from this file' -r -F
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand certs; and __fish_seen_subcommand_from renew" -l days -d 'Lifetime of the arbiter\'s or a shared certificate. Default: 100 years' -r
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand certs; and __fish_seen_subcommand_from renew" -l database -d 'Use the database in this directory instead of the daemon\'s' -r -f -a "(__fish_complete_directories)"
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand certs; and __fish_seen_subcommand_from renew" -s p -l socket -d 'Path to the daemon\'s local socket' -r -F
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand certs; and __fish_seen_subcommand_from renew" -l shared -d 'Instead, renew the certificate that the nodes share, and keep its key'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand certs; and __fish_seen_subcommand_from renew" -l dry-run -d 'Show what the command would do without changing anything'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand certs; and __fish_seen_subcommand_from renew" -s y -l yes -d 'Do not ask for confirmation before a dangerous step'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand certs; and __fish_seen_subcommand_from renew" -l json -d 'Print JSON'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand certs; and __fish_seen_subcommand_from renew" -s h -l help -d 'Show this help'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand certs; and __fish_seen_subcommand_from revoke" -l node -d 'Revoke only this node\'s certificates, along with all tokens' -r -f -a "(_corosync_qnetd_tool_nodes)"
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand certs; and __fish_seen_subcommand_from revoke" -l fingerprint -d 'Revoke the certificate with this fingerprint (see certs list)' -r
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand certs; and __fish_seen_subcommand_from revoke" -l file -d 'Revoke the certificate in this file' -r -F
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand certs; and __fish_seen_subcommand_from revoke" -l database -d 'Use the database in this directory instead of the daemon\'s' -r -f -a "(__fish_complete_directories)"
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand certs; and __fish_seen_subcommand_from revoke" -s p -l socket -d 'Path to the daemon\'s local socket' -r -F
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand certs; and __fish_seen_subcommand_from revoke" -l tokens -d 'Revoke only the tokens'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand certs; and __fish_seen_subcommand_from revoke" -l dry-run -d 'Show what the command would do without changing anything'

@@ -246,7 +246,13 @@ impl Table {
         });
         let id = id.to_string();
         let cluster = Some("cluster".into());
-        self.send(&id, |seq| Message::PreInit(PreInit { seq, cluster }));
+        self.send(&id, |seq| {
+            Message::PreInit(PreInit {
+                seq,
+                cluster,
+                ..PreInit::default()
+            })
+        });
         let (tie_breaker, algorithm) = (Some(self.tie_breaker), algorithm_number(self.algorithm));
         let node = Some(NodeId(number(&id)));
         let admitted = self.send(&id, |seq| {

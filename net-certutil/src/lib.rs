@@ -19,6 +19,7 @@ pub use server::backup::{Moved, secrecy_warning};
 pub use server::certificates::ServerCertificates;
 pub use server::check::check_moved;
 pub use server::merge::Merged;
+pub use server::renewal::Renewed;
 pub use server::restore::Restored;
 pub use server::revocation::{Revocation, Revoked};
 pub use server::token_address::Listener;
@@ -32,7 +33,7 @@ pub use shared::options::{node_command, server_command};
 use libqdevice::certs::Side;
 use node::operation::NodeOperation;
 use node::{database, lockout};
-use server::long_options::{self, Purpose};
+use server::long_options;
 use server::operation::ServerOperation;
 use shared::command_line::{self, Format, Invocation};
 use shared::failure::Failure;
@@ -70,23 +71,7 @@ fn on_server(env: &mut Env<'_>, operation: ServerOperation) -> Result<u8, Failur
             cluster,
             days,
         } => server::ca::sign(env, &request, cluster, days),
-        ServerOperation::List(format) => {
-            server::superseded::listing(&env.database(Side::Server))?.print(env, format);
-            Ok(())
-        }
-        ServerOperation::Check(format) => return check(env, Side::Server, format),
-        ServerOperation::RenewServer(days) => server::renewal::server(env, days),
-        ServerOperation::RenewCluster {
-            token,
-            certificate,
-            days,
-        } => server::renewal::cluster(env, token, certificate.as_deref(), days),
-        ServerOperation::Revoke(selection) => long_options::revoke(env, selection),
         ServerOperation::Bundle(cluster) => server::bundle::print(env, cluster?),
-        ServerOperation::Token(request, format) => {
-            long_options::token(env, &request?, Purpose::Join(format))
-        }
-        ServerOperation::RevokeTokens(cluster) => long_options::revoke_tokens(env, &cluster?),
         ServerOperation::Backup(file) => long_options::backup(env, &file),
         ServerOperation::Restore(file) => long_options::restore(env, &file),
         ServerOperation::Move(file) => long_options::relocate(env, &file),
@@ -112,10 +97,9 @@ fn on_node(env: &mut Env<'_>, operation: NodeOperation) -> Result<u8, Failure> {
             Listing::read(&env.database(Side::Node), Side::Node)?.print(env, format);
             Ok(())
         }
-        NodeOperation::Check(format) => return check(env, Side::Node, format),
+        NodeOperation::Check(format) => return check(env, format),
         NodeOperation::Renew(cluster, kind) => node::renewal::run(env, cluster, kind),
         NodeOperation::Join(options) => node::join::run(env, &options),
-        NodeOperation::Configure(hosts) => node::configure::run(env, &hosts),
     }?;
     Ok(0)
 }
@@ -156,12 +140,9 @@ fn run<Operation>(
 }
 
 /// Runs `--check`. Returns the exit status.
-fn check(env: &mut Env<'_>, side: Side, format: Format) -> Result<u8, Failure> {
-    let mut findings = Findings::of(side);
-    match side {
-        Side::Server => server::check::check(env, &mut findings),
-        Side::Node => node::check::check(env, &mut findings),
-    }
+fn check(env: &mut Env<'_>, format: Format) -> Result<u8, Failure> {
+    let mut findings = Findings::of(Side::Node);
+    node::check::check(env, &mut findings);
     let result = findings.show(env, format);
     // The results use 1 and 2.
     complete_output(env).map_err(|failure| failure.exiting_with(3))?;

@@ -1,15 +1,13 @@
 //! The commands of the tool. The first paragraph of each doc comment is its line in `--help`.
 
-use crate::command_line::{self, Invocation, Task};
+use crate::command_line;
 use crate::setup::arbiters::ArbitersCommand;
 use crate::setup::commands::JoinOptions;
 use clap::Subcommand;
-use libqdevice::ipc;
-use std::ffi::OsString;
 use tool_common::answer::TextRequest;
 use tool_common::change::ChangeOptions;
 use tool_common::cli::Commands;
-use tool_common::command_line::{Form, UsageError};
+use tool_common::command_line::Operation;
 use tool_common::deadline::TimeoutOption;
 use tool_common::metrics::MetricsOptions;
 use tool_common::table::TableOption;
@@ -18,7 +16,13 @@ use tool_common::tool::Tool;
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
     /// Show whether the cluster is quorate and can survive a failure
-    Status(TimeoutOption),
+    Status {
+        /// Show the settings and connections of the daemon instead
+        #[arg(long, conflicts_with_all = ["json", "timeout"])]
+        table: bool,
+        #[command(flatten)]
+        timeout: TimeoutOption,
+    },
     /// Check this node for problems and suggest fixes
     Doctor,
     /// Predict what happens after each single failure
@@ -65,14 +69,12 @@ pub(crate) enum Command {
     /// Prints the text with which the daemon replies. Only options such as `-s` select it.
     #[command(skip)]
     Text(TextRequest),
-    /// Prints the whole report of the daemon: `-s` with `--table` or `--json`.
+    /// Prints the whole report of the daemon: `-s --json`.
     #[command(skip)]
     Device,
 }
 
 impl Commands for Command {
-    type Task = Task;
-
     const TOOL: Tool = Tool {
         name: command_line::NAME,
         usage: "[-Hhsv] [-p qdevice_ipc_socket_path]",
@@ -83,37 +85,22 @@ impl Commands for Command {
     const EXAMPLES: &str = command_line::EXAMPLES;
 
     fn status() -> Self {
-        Self::Status(TimeoutOption::default())
+        Self::Status {
+            table: false,
+            timeout: TimeoutOption::default(),
+        }
     }
 
-    fn parse_options(socket: &str, args: Vec<OsString>) -> Result<Option<Invocation>, UsageError> {
-        command_line::parse(socket, args)
+    fn options() -> clap::Command {
+        command_line::options()
     }
 
-    fn of_options(invocation: Invocation) -> Option<Self> {
-        let table = TableOption {
-            table: invocation.form == Form::Table,
-        };
-        Some(match (invocation.task, invocation.form) {
-            (Task::Plain(command), Form::Text) => Self::Text(TextRequest {
-                command,
-                verbosity: invocation.verbosity,
-                cluster: invocation.cluster,
-            }),
-            (Task::Plain(ipc::Command::Heuristics), _) => Self::Heuristics(table),
-            (Task::Plain(_), _) => Self::Device,
-            (Task::History, _) => Self::History(table),
-            (Task::Explain, _) => Self::Explain,
-            (Task::Quorum, _) => Self::Quorum,
-            (Task::Forecast, _) => Self::Forecast,
-            (Task::Wait(limit), _) => Self::Wait {
-                seconds: limit.as_secs(),
-                safe: false,
-            },
-            (Task::Doctor, _) => Self::Doctor,
-            (Task::Watch, _) => Self::Watch,
-            (Task::Metrics(output), _) => Self::Metrics(output.into()),
-            (Task::Help | Task::Version, _) => return None,
-        })
+    fn of_options(operation: Operation) -> Self {
+        match operation {
+            Operation::Text(request) => Self::Text(request),
+            // This tool has no option `-l`.
+            Operation::StatusAsJson | Operation::ListAsJson(_) => Self::Device,
+            Operation::Metrics(output) => Self::Metrics(output.into()),
+        }
     }
 }

@@ -1,4 +1,4 @@
-//! Implements `--forecast`: shows the effect of every single failure.
+//! Implements `forecast`: shows the effect of every single failure.
 
 use crate::doctor::{self, Purpose};
 use crate::site::Votequorum;
@@ -13,7 +13,7 @@ use tool_common::problem::{FIX_LABEL, Problem, fix_sentence};
 use tool_common::tool::{Exit, print, print_json};
 use tool_common::words;
 
-/// Runs `--forecast`.
+/// Runs `forecast`.
 pub(super) fn run(context: &Context, votequorum: Votequorum) -> Exit {
     deadline::within(deadline::DOCTOR, || show(context, votequorum))
 }

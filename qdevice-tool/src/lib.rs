@@ -30,28 +30,16 @@ pub use site::Votequorum;
 
 use cli::Command;
 use libqdevice::client::QdeviceSettings;
-use libqdevice::ipc;
 use std::ffi::OsString;
 use std::process::ExitCode;
 use std::time::Duration;
-use tool_common::cli::{Commands as _, Context, Format};
+use tool_common::cli::Context;
 use tool_common::shutdown;
 use tool_common::tool::Exit;
 
 /// Runs the tool. `args` starts with the program name.
 pub fn run(args: impl IntoIterator<Item = OsString>, votequorum: Votequorum) -> ExitCode {
     let socket = QdeviceSettings::default().local_socket_file;
-    let args: Vec<OsString> = args.into_iter().collect();
-    // Only the certificate program of the same package makes this call, so neither help nor
-    // completions offer it.
-    if args.get(1).is_some_and(|first| first == "--for-certutil") {
-        let context = Context {
-            tool: Command::TOOL,
-            socket: socket.into(),
-            format: Format::Json,
-        };
-        return Command::TOOL.code(setup::commands::configure(&context, votequorum, &args[1..]));
-    }
     tool_common::cli::run(&socket, args, |command, context| {
         execute(command, context, votequorum)
     })
@@ -67,8 +55,10 @@ fn execute(command: Command, context: &Context, votequorum: Votequorum) -> Exit 
     let daemon = context.daemon();
     let format = context.format;
     match command {
-        Command::Status(timeout) => status::run(context, votequorum, timeout),
-        Command::Device => reports::device(context, votequorum),
+        Command::Status { table: true, .. } | Command::Device => {
+            reports::device(context, votequorum)
+        }
+        Command::Status { timeout, .. } => status::run(context, votequorum, timeout),
         Command::Doctor => doctor::run(&context.socket, format, votequorum),
         Command::Forecast => forecast::run(context, votequorum),
         Command::Explain => reports::explain(context),
@@ -92,9 +82,6 @@ fn execute(command: Command, context: &Context, votequorum: Votequorum) -> Exit 
         Command::TakeOver(options) => take_over::run(context, votequorum, options),
         Command::ForceQuorum(options) => force_quorum::run(context, options),
         Command::Shutdown(options) => shutdown::run(context, options, WITHOUT_DAEMON),
-        Command::Text(request) if request.command == ipc::Command::TakeOver => {
-            take_over::run_option(context, votequorum, &request)
-        }
         Command::Text(request) => tool.ask_for_text(daemon, &request),
     }
 }

@@ -8,7 +8,7 @@ use tool_common::cli::Format;
 use tool_common::screen::Screen;
 use tool_common::tool::{Exit, Tool, print};
 
-/// Runs `--quorum`.
+/// Runs `quorum`.
 pub(super) fn run(tool: Tool, votequorum: Votequorum, format: Format) -> Exit {
     let view = match votequorum.view() {
         Ok(view) => view,

@@ -8,36 +8,11 @@ use crate::{order, reports};
 use anyhow::bail;
 use libqdevice::base::Vote;
 use libqdevice::report::{DeviceReport, NoTakeOver, check_take_over, judge};
-use tool_common::answer::TextRequest;
 use tool_common::change::{self, ChangeOptions};
 use tool_common::cli::Context;
 use tool_common::tool::Exit;
 
-/// The command asks this. The option `--take-over` only says it, because scripts use that.
 const WARNING: &str = "A takeover causes split brain if a missing node is still running and has the vote of the previous arbiter.";
-
-/// Runs the option `--take-over`. The daemon names its own reasons against it.
-pub(crate) fn run_option(context: &Context, votequorum: Votequorum, request: &TextRequest) -> Exit {
-    let tool = context.tool;
-    let daemon = context.daemon();
-    let status = reports::status(daemon).ok();
-    if status.as_ref().is_some_and(waits_for_absent_nodes) {
-        let options = ChangeOptions {
-            yes: true,
-            ..ChangeOptions::default()
-        };
-        return run(context, votequorum, options);
-    }
-    tool.complain(&WARNING);
-    if let Some(status) = status.filter(|status| check_take_over(status).is_ok()) {
-        if let Err(refusal) = check_earlier_arbiters(daemon, &status, NewVote::OfConfiguredArbiters)
-        {
-            tool.complain(&refusal);
-            return Exit::Refused;
-        }
-    }
-    tool.ask_for_text(daemon, request)
-}
 
 pub(crate) fn run(context: &Context, votequorum: Votequorum, options: ChangeOptions) -> Exit {
     change::run(context, "take-over", options, |change| {

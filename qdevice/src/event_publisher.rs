@@ -1,6 +1,6 @@
 use libqdevice::client::{ClientConfig, QdeviceSettings};
 use libqdevice::events::{DeviceEventBuilder, NodeProblems, Source, StoredAlarms};
-use libqdevice::io::health_file::HealthFile;
+use libqdevice::io::background_file::{BackgroundFile, HEALTH};
 use libqdevice::notify;
 use libqdevice::report::{DeviceReport, HealthLevel, NoForce};
 use tokio::sync::oneshot;
@@ -13,11 +13,12 @@ pub(crate) type EventPublisher = notify::EventPublisher<DeviceEventBuilder>;
 pub(crate) fn start(
     config: &ClientConfig,
     settings: &QdeviceSettings,
-) -> (EventPublisher, HealthFile<StoredAlarms<NodeProblems>>) {
+) -> (EventPublisher, BackgroundFile<StoredAlarms<NodeProblems>>) {
     let builder = DeviceEventBuilder::new(config.cluster_name.clone(), config.node, &config.names);
     let mut publisher = EventPublisher::new(Source::Qdevice, builder);
-    let (file, stored) = HealthFile::open(
+    let (file, stored) = BackgroundFile::open(
         &settings.server_file,
+        HEALTH,
         StoredAlarms::<NodeProblems>::from_text,
     );
     let cluster = config.cluster_name.to_text().0;

@@ -1,7 +1,7 @@
 //! File with the servers that gave this node the vote, and with the agreement of the nodes.
 
 use crate::signals::SHUTDOWN_TIMEOUT;
-use libqdevice::base::{ClusterName, NodeId};
+use libqdevice::base::{ClusterName, NodeId, TlsSupport};
 use libqdevice::client::{self, CmapSnapshot, StoredAgreement};
 use libqdevice::io::disk_work::DiskWork;
 use libqdevice::io::durable;
@@ -9,6 +9,7 @@ use libqdevice::io::log::tell;
 use libqdevice::io::os_error::{Numbered, Plain};
 use libqdevice::io::stored_file::{self, READABLE};
 use libqdevice::report::DeviceReport;
+use std::collections::BTreeSet;
 use std::future::pending;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
@@ -71,6 +72,16 @@ impl LastServers {
         }
     }
 
+    /// Returns the names of the servers that a daemon with this setting must not use without TLS.
+    pub(crate) fn verified(&mut self, tls: TlsSupport) -> BTreeSet<String> {
+        let before = self.list.clone();
+        self.list.on_start(tls);
+        if self.list != before {
+            self.write(Change::Server);
+        }
+        self.list.verified().clone()
+    }
+
     /// Deletes the file. Gives up if the disk hangs.
     pub(crate) async fn forget(&mut self) {
         let (Some(path), writing) = (self.path.take(), self.writing.take()) else {
@@ -117,6 +128,12 @@ impl LastServers {
     /// Stores the id of the server at `host`.
     pub(crate) fn store(&mut self, host: &str, id: u64, configured: &[&str]) {
         self.list.store(host, id, configured);
+        self.write(Change::Server);
+    }
+
+    /// Records that this node has verified the server at `host`.
+    pub(crate) fn store_verified(&mut self, host: &str) {
+        self.list.store_verified(host);
         self.write(Change::Server);
     }
 

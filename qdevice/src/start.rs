@@ -140,8 +140,10 @@ impl Start<'_> {
             last_server: None,
             left_vote,
         };
-        let mut node =
-            Node::new(config, start, |host| last_servers.id(host), seed()).map_err(crit)?;
+        let verified = last_servers.verified(config.tls);
+        let mut node = Node::new(config, start, |host| last_servers.id(host), seed())
+            .map_err(crit)?
+            .with_verified_servers(verified);
         let is_joining = joining::is_joining();
         // The wait needs an agreement, even one that ends with this process.
         let agreement = last_servers.agreement();

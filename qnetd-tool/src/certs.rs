@@ -1,17 +1,19 @@
 //! The commands `token` and `certs`: the certificates with which nodes reach this server.
 
 use crate::installed::{Installed, QNETD};
-use anyhow::{Result, bail};
-use clap::{Args, Subcommand};
+use anyhow::{Context as _, Result, bail};
+use clap::{Args, Subcommand, ValueHint};
 use corosync_net_certutil::{
     Revocation, ServerCertificates, TokenRequest, Uniqueness, ended_text, option_values,
 };
 use libqdevice::base::{Fingerprint, TlsSupport, shell_word};
 use libqdevice::ipc::QnetdJson;
 use libqdevice::report::{ClusterList, ServerReport};
+use std::path::{Path, PathBuf};
 use tool_common::change::{self, Change, ChangeOptions};
 use tool_common::cli::{Context, Format};
 use tool_common::problem::Problem;
+use tool_common::secret_output;
 use tool_common::tool::{Exit, print, print_json};
 
 #[derive(Debug, Args)]
@@ -42,28 +44,49 @@ pub(crate) struct TokenOptions {
     uses: u32,
 }
 
+#[derive(Debug, Args)]
+pub(crate) struct CertsOptions {
+    /// Use the database in this directory instead of the daemon's
+    #[arg(long, global = true, value_name = "DIRECTORY", value_hint = ValueHint::DirPath)]
+    database: Option<PathBuf>,
+    #[command(subcommand)]
+    command: Option<CertsCommand>,
+}
+
 #[derive(Debug, Subcommand)]
-pub(crate) enum CertsCommand {
+enum CertsCommand {
     /// List the certificates of the arbiter and of all clusters
     List,
     /// Renew the arbiter's certificate or a cluster's certificates
-    Renew {
-        /// Print the command that renews this cluster's node certificates
-        #[arg(value_name = "CLUSTER")]
-        cluster: Option<String>,
-        #[command(flatten)]
-        token: TokenOptions,
-        #[command(flatten)]
-        change: ChangeOptions,
-    },
+    Renew(RenewOptions),
     /// Lock out a cluster, a node or one certificate
     Revoke(RevokeOptions),
 }
 
 #[derive(Debug, Args)]
-pub(crate) struct RevokeOptions {
+struct RenewOptions {
+    /// Print the command that renews this cluster's node certificates
+    #[arg(value_name = "CLUSTER")]
+    cluster: Option<String>,
+    #[command(flatten)]
+    token: TokenOptions,
+    /// Instead, renew the certificate that the nodes share, and keep its key
+    #[arg(long, requires = "cluster", conflicts_with_all = ["host", "ttl", "uses"])]
+    shared: bool,
+    /// With --shared, read the old certificate from this file
+    #[arg(long, value_name = "FILE", requires = "shared", value_hint = ValueHint::FilePath)]
+    file: Option<PathBuf>,
+    /// Lifetime of the arbiter's or a shared certificate. Default: 100 years
+    #[arg(long, value_name = "DAYS", value_parser = option_values::days)]
+    days: Option<option_values::Days>,
+    #[command(flatten)]
+    change: ChangeOptions,
+}
+
+#[derive(Debug, Args)]
+struct RevokeOptions {
     /// Revoke all certificates and tokens of this cluster
-    #[arg(value_name = "CLUSTER", required_unless_present = "fingerprint")]
+    #[arg(value_name = "CLUSTER", required_unless_present_any = ["fingerprint", "file"])]
     cluster: Option<String>,
     /// Revoke only this node's certificates, along with all tokens
     #[arg(long, value_name = "NODE", value_parser = clap::builder::NonEmptyStringValueParser::new())]
@@ -74,6 +97,9 @@ pub(crate) struct RevokeOptions {
     /// Revoke the certificate with this fingerprint (see certs list)
     #[arg(long, value_name = "SHA256", conflicts_with_all = ["cluster", "node", "tokens"], value_parser = option_values::fingerprint)]
     fingerprint: Option<Fingerprint>,
+    /// Revoke the certificate in this file
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["cluster", "node", "tokens", "fingerprint"], value_hint = ValueHint::FilePath)]
+    file: Option<PathBuf>,
     #[command(flatten)]
     change: ChangeOptions,
 }
@@ -85,8 +111,7 @@ pub(crate) fn token(context: &Context, command: &TokenCommand) -> Exit {
         let uniqueness = if command.add {
             Uniqueness::MayBeEnrolled
         } else {
-            let add_command = "corosync-qnetd-tool token --add";
-            Uniqueness::MustBeNew { add_command }
+            Uniqueness::MustBeNew
         };
         let request = command
             .token
@@ -160,6 +185,7 @@ fn issue(
         request.cluster.escape_debug()
     );
     let create = || {
+        secret_output::make_private()?;
         server
             .certificates
             .create_token(request, &server.listener, server.daemon())
@@ -184,52 +210,44 @@ fn issue(
 }
 
 /// Runs `certs`. Without a subcommand, it lists them.
-pub(crate) fn certs(context: &Context, command: Option<CertsCommand>) -> Exit {
-    match command {
-        None | Some(CertsCommand::List) => match list(context) {
+pub(crate) fn certs(context: &Context, options: CertsOptions) -> Exit {
+    let database = options.database.as_deref();
+    let server = || Installed::with_database(context, database);
+    match options.command {
+        None | Some(CertsCommand::List) => match list(context, database) {
             Ok(exit) => exit,
             Err(error) => {
                 context.tool.complain(&format_args!("{error:#}"));
                 Exit::Refused
             }
         },
-        Some(CertsCommand::Renew {
-            cluster,
-            token,
-            change,
-        }) => change::run(context, "certs renew", change, |change| {
-            renew(
-                &Installed::find(context)?,
-                change,
-                cluster.as_deref(),
-                &token,
-            )
-        }),
+        Some(CertsCommand::Renew(options)) => {
+            change::run(context, "certs renew", options.change, |change| {
+                renew(&server()?, change, &options)
+            })
+        }
         Some(CertsCommand::Revoke(options)) => {
             change::run(context, "certs revoke", options.change, |change| {
-                revoke(&Installed::find(context)?, change, &options)
+                revoke(&server()?, change, &options)
             })
         }
     }
 }
 
-fn list(context: &Context) -> Result<Exit> {
-    let listing = Installed::find(context)?.certificates.list()?;
+fn list(context: &Context, database: Option<&Path>) -> Result<Exit> {
+    let listing = Installed::with_database(context, database)?
+        .certificates
+        .list()?;
     Ok(match context.format {
         Format::Text => print(&format!("{listing}\n")),
         Format::Json => print_json(&listing),
     })
 }
 
-fn renew(
-    server: &Installed,
-    change: &mut Change,
-    cluster: Option<&str>,
-    options: &TokenOptions,
-) -> Result<()> {
-    let Some(cluster) = cluster else {
-        server.certificates.check_usable()?;
-        let renew = || server.certificates.renew();
+fn renew(server: &Installed, change: &mut Change, options: &RenewOptions) -> Result<()> {
+    let Some(cluster) = options.cluster.as_deref() else {
+        server.certificates.check_renew()?;
+        let renew = || server.certificates.renew(options.days);
         if let Some(end) = change.step("Renew the arbiter's certificate", renew)? {
             change.note(&format!(
                 "The new certificate is valid until {end}. A running corosync-qnetd uses it for new connections automatically, \
@@ -238,17 +256,53 @@ fn renew(
         }
         return Ok(());
     };
+    if options.shared {
+        return renew_shared(server, change, cluster, options);
+    }
+    if options.days.is_some() {
+        let reason = "The certificates that nodes get with a token have a fixed lifetime";
+        let fix = "omit --days, or add --shared if the nodes share one certificate";
+        bail!(Problem::by_hand(reason, fix));
+    }
     if !server.certificates.is_enrolled(cluster)? {
         let reason =
             format!("This arbiter has not signed any certificates for cluster \"{cluster}\"");
         let fix = "run corosync-qnetd-tool certs list to see the cluster names";
         bail!(Problem::by_hand(reason, fix));
     }
-    let request = options.request(server, cluster, Uniqueness::MayBeEnrolled)?;
+    let request = options
+        .token
+        .request(server, cluster, Uniqueness::MayBeEnrolled)?;
     if !server.is_running() {
         change.note("Warning: corosync-qnetd is not running, so no node can use the token yet.");
     }
+    if server
+        .certificates
+        .check_renew_shared(cluster, None)
+        .is_ok()
+    {
+        change.note("Nodes that run the C version cannot use a token. To renew the certificate that they share, add --shared.");
+    }
     issue(server, change, &request, " --renew")
+}
+
+fn renew_shared(
+    server: &Installed,
+    change: &mut Change,
+    cluster: &str,
+    options: &RenewOptions,
+) -> Result<()> {
+    let (certificates, old) = (&server.certificates, options.file.as_deref());
+    certificates.check_renew_shared(cluster, old)?;
+    let action = format!(
+        "Renew the shared certificate of cluster \"{}\"",
+        cluster.escape_debug()
+    );
+    let renew = || certificates.renew_shared(cluster, old, options.days);
+    if let Some(renewed) = change.step(&action, renew)? {
+        change.note(&renewed.next_steps());
+    }
+    Ok(())
 }
 
 fn revoke(server: &Installed, change: &mut Change, options: &RevokeOptions) -> Result<()> {
@@ -262,41 +316,62 @@ fn revoke(server: &Installed, change: &mut Change, options: &RevokeOptions) -> R
         (Some(cluster), Some(node), _) => Revocation::Node { cluster, node },
         (Some(cluster), None, _) => Revocation::Cluster(cluster),
         (None, _, Some(fingerprint)) => Revocation::Fingerprint(fingerprint),
-        (None, _, None) => bail!("Specify a cluster, or select a certificate with --fingerprint"),
+        (None, _, None) => {
+            let missing = "Specify a cluster, or select a certificate with --fingerprint or --file";
+            Revocation::File(options.file.clone().context(missing)?)
+        }
     };
     let selected = certificates.select(&revocation)?;
-    if let Revocation::Node { cluster, node } = &revocation {
-        certificates.check_connected(&revocation, server.daemon())?;
-        check_uses_own_key(server, cluster, node)?;
-    }
     let mut danger = vec![format!(
         "Any node that uses one of these certificates will lose this arbiter's vote within seconds and will need a new token:\n  {}",
         selected.join("\n  ")
     )];
-    danger.extend(certificates.danger_to_other_nodes(&revocation, server.daemon())?);
     danger.extend(revocation.limit().map(str::to_owned));
-    if let Ok(status) = server.daemon().ask(&QnetdJson::Status) {
-        danger.extend(without_effect(&status).map(str::to_owned));
-    } else if server.is_running() {
-        danger.push(
-            "However, the running arbiter appears to be the C version, which ignores revocations."
-                .to_owned(),
-        );
+    if server.uses_database {
+        danger.extend(ask_daemon(server, &revocation)?);
+    } else {
+        danger
+            .push("However, corosync-qnetd on this machine uses a different database.".to_owned());
     }
     change.confirm(&danger.join("\n"))?;
     let revoke = || certificates.revoke(&revocation);
     if let Some(revoked) = change.step("Revoke the certificates", revoke)? {
-        let warnings = revoked.warnings("corosync-qnetd-tool certs revoke");
+        let warnings = revoked.warnings();
         for line in revoked.lines().iter().chain(&warnings) {
             change.note(line);
         }
     }
     server.check_revocations(change);
-    // Only now, so that an unknown certificate does not keep the others and the tokens valid.
-    certificates.check_connected(&revocation, server.daemon())?;
-    change
-        .note("Unless the arbiter is run with -s req and -c on, it also accepts nodes that do not present a certificate.");
+    if server.uses_database {
+        // Only now, so that an unknown certificate does not keep the others and the tokens valid.
+        certificates.check_connected(&revocation, server.daemon())?;
+    }
+    change.note(
+        "Unless the cluster has tls: required or the arbiter runs with -s req, clients without a \
+         certificate are admitted while no node with a certificate is connected.",
+    );
     Ok(())
+}
+
+/// Returns the warnings that the running daemon gives reason for. Fails if the revocation of a node
+/// would miss it.
+fn ask_daemon(server: &Installed, revocation: &Revocation) -> Result<Vec<String>> {
+    let certificates = &server.certificates;
+    if let Revocation::Node { cluster, node } = revocation {
+        certificates.check_connected(revocation, server.daemon())?;
+        check_uses_own_key(server, cluster, node)?;
+    }
+    let mut warnings =
+        Vec::from_iter(certificates.danger_to_other_nodes(revocation, server.daemon())?);
+    if let Ok(status) = server.daemon().ask(&QnetdJson::Status) {
+        warnings.extend(without_effect(&status).map(str::to_owned));
+    } else if server.is_running() {
+        warnings.push(
+            "However, the running arbiter appears to be the C version, which ignores revocations."
+                .to_owned(),
+        );
+    }
+    Ok(warnings)
 }
 
 /// Warns that a server which asks for no certificate cannot notice a revoked one.
@@ -304,13 +379,13 @@ fn without_effect(status: &ServerReport) -> Option<&'static str> {
     let asks = status.tls != TlsSupport::Unsupported && status.client_certificate_required;
     (!asks).then_some(
         "However, this arbiter does not ask for certificates, so it will keep accepting these nodes until you set the options \
-         -s req -c on.",
+         -s on -c on.",
     )
 }
 
 fn revoke_tokens(server: &Installed, change: &mut Change, cluster: &str) -> Result<()> {
-    // Checks the name and the database. A cluster can have tokens before it is enrolled.
-    server.certificates.is_enrolled(cluster)?;
+    // A cluster can have tokens before it is enrolled.
+    server.certificates.check_revoke_tokens(cluster)?;
     let action = format!(
         "Revoke the tokens of cluster \"{}\"",
         cluster.escape_debug()

@@ -1,16 +1,14 @@
 //! The commands of the tool. The first paragraph of each doc comment is its line in `--help`.
 
 use crate::backup::{BackupOptions, RestoreOptions};
-use crate::certs::{CertsCommand, TokenCommand};
-use crate::command_line::{self, Invocation, Task};
+use crate::certs::{CertsOptions, TokenCommand};
+use crate::command_line;
 use clap::{Args, Subcommand};
-use libqdevice::ipc;
 use std::ffi::OsString;
-use std::os::unix::ffi::OsStringExt as _;
 use tool_common::answer::TextRequest;
 use tool_common::change::ChangeOptions;
 use tool_common::cli::Commands;
-use tool_common::command_line::{Form, UsageError};
+use tool_common::command_line::Operation;
 use tool_common::deadline::TimeoutOption;
 use tool_common::metrics::MetricsOptions;
 use tool_common::table::TableOption;
@@ -33,13 +31,6 @@ pub(crate) struct OneCluster {
 }
 
 impl OneCluster {
-    const fn named(cluster: Option<OsString>) -> Self {
-        Self {
-            cluster,
-            option: None,
-        }
-    }
-
     pub(crate) fn name(self) -> Option<OsString> {
         self.cluster.or(self.option)
     }
@@ -52,6 +43,9 @@ pub(crate) enum Command {
         /// Show only this cluster
         #[arg(value_name = "CLUSTER")]
         cluster: Option<OsString>,
+        /// Show the settings and counters of the daemon instead
+        #[arg(long, conflicts_with_all = ["cluster", "json", "timeout"])]
+        table: bool,
         #[command(flatten)]
         timeout: TimeoutOption,
     },
@@ -98,10 +92,7 @@ pub(crate) enum Command {
     /// Print the command that a cluster's nodes run to join
     Token(TokenCommand),
     /// List, renew or revoke certificates
-    Certs {
-        #[command(subcommand)]
-        command: Option<CertsCommand>,
-    },
+    Certs(CertsOptions),
     /// Back up the arbiter's keys and certificates to a file
     Backup(BackupOptions),
     /// Restore the keys and certificates from a backup
@@ -114,7 +105,7 @@ pub(crate) enum Command {
         #[command(flatten)]
         options: ChangeOptions,
     },
-    /// Stop reporting a lost cluster that no longer uses this arbiter
+    /// Stop reporting a lost cluster, and let other nodes use its name
     Forget {
         /// The cluster
         #[arg(value_name = "CLUSTER")]
@@ -127,14 +118,12 @@ pub(crate) enum Command {
     /// Prints the text with which the daemon replies. Only options such as `-s` select it.
     #[command(skip)]
     Text(TextRequest),
-    /// Prints the settings and counters of the daemon: `-s` with `--table` or `--json`.
+    /// Prints the settings and counters of the daemon: `-s --json`.
     #[command(skip)]
     Server,
 }
 
 impl Commands for Command {
-    type Task = Task;
-
     const TOOL: Tool = Tool {
         name: command_line::NAME,
         usage: "[-Hhlsv] [-c cluster_name] [-p qnetd_ipc_socket_path]",
@@ -147,42 +136,21 @@ impl Commands for Command {
     fn status() -> Self {
         Self::Status {
             cluster: None,
+            table: false,
             timeout: TimeoutOption::default(),
         }
     }
 
-    fn parse_options(socket: &str, args: Vec<OsString>) -> Result<Option<Invocation>, UsageError> {
-        command_line::parse(socket, args)
+    fn options() -> clap::Command {
+        command_line::options()
     }
 
-    fn of_options(invocation: Invocation) -> Option<Self> {
-        let cluster = invocation.cluster.clone().map(OsString::from_vec);
-        Some(match (invocation.task, invocation.form) {
-            (Task::Plain(command), Form::Text) => Self::Text(TextRequest {
-                command,
-                verbosity: invocation.verbosity,
-                cluster: invocation.cluster,
-            }),
-            (Task::Plain(ipc::Command::List), _) => Self::Nodes { cluster },
-            (Task::Plain(_), _) => Self::Server,
-            (Task::History, form) => Self::History {
-                cluster: OneCluster::named(cluster),
-                table: TableOption {
-                    table: form == Form::Table,
-                },
-            },
-            (Task::Explain, _) => Self::Explain {
-                cluster: OneCluster::named(cluster),
-            },
-            (Task::WhatIf(partitions, without), _) => Self::WhatIf {
-                partitions: vec![partitions],
-                without: Some(without),
-                cluster,
-            },
-            (Task::Doctor, _) => Self::Doctor,
-            (Task::Watch, _) => Self::Watch,
-            (Task::Metrics(output), _) => Self::Metrics(output.into()),
-            (Task::Help | Task::Version, _) => return None,
-        })
+    fn of_options(operation: Operation) -> Self {
+        match operation {
+            Operation::Text(request) => Self::Text(request),
+            Operation::StatusAsJson => Self::Server,
+            Operation::ListAsJson(cluster) => Self::Nodes { cluster },
+            Operation::Metrics(output) => Self::Metrics(output.into()),
+        }
     }
 }

@@ -280,7 +280,7 @@ fn failures(names: &NodeNames, history: &History) -> String {
     }
 }
 
-/// Explains the answer to `--what-if`, and asks for nodes of the cluster that the split leaves out.
+/// Explains the answer to `what-if`, and asks for nodes of the cluster that the split leaves out.
 pub(super) fn what_if(answer: &WhatIf, cluster: Option<&ClusterReport>) -> String {
     let names = &cluster.map(ClusterReport::names).unwrap_or_default();
     let partitions: Vec<String> = answer
@@ -341,7 +341,7 @@ pub(super) fn what_if(answer: &WhatIf, cluster: Option<&ClusterReport>) -> Strin
             .collect();
         parts.push(operand(names, &left_out));
         lines.push(format!(
-            "{} {} down in this simulation. If {} not, add {} to a partition, for example --what-if {}",
+            "{} {} down in this simulation. If {} not, add {} to a partition, for example what-if {}",
             words::sentence(&words::nodes(names, &left_out)),
             words::verb(&left_out, "is", "are"),
             words::verb(&left_out, "it is", "they are"),

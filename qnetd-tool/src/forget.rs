@@ -1,4 +1,5 @@
-//! The command `forget`: the server stops reporting a cluster that no longer uses it.
+//! The command `forget`: the server stops reporting a cluster that no longer uses it, and frees its
+//! name.
 
 use crate::reports;
 use anyhow::bail;
@@ -23,7 +24,9 @@ pub(crate) fn run(context: &Context, name: &ClusterName, options: ChangeOptions)
             cluster: Some(name.as_bytes().to_vec()),
             ..TextRequest::brief(Command::Forget)
         };
-        let action = format!("Stop reporting cluster \"{name}\" as lost");
+        let action = format!(
+            "Stop reporting cluster \"{name}\" as lost, and forget its TLS setting and ring addresses"
+        );
         change.step(&action, || Ok(daemon.text(&request)?))?;
         change.note("This command does not revoke any certificates.");
         Ok(())

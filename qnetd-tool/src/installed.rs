@@ -21,6 +21,8 @@ pub(crate) const QNETD: Service = Service("corosync-qnetd");
 pub(crate) struct Installed {
     socket: PathBuf,
     database: PathBuf,
+    /// False if the administrator has named another database than that of the daemon.
+    pub(crate) uses_database: bool,
     pub(crate) certificates: ServerCertificates,
     pub(crate) listener: Listener,
     /// Whether its options switch TLS off, so that its nodes need no certificates.
@@ -34,10 +36,18 @@ pub(crate) struct Installed {
 impl Installed {
     /// Reads the options of the server. Fails if the caller may not read its certificates.
     pub(crate) fn find(context: &Context) -> Result<Self> {
+        Self::with_database(context, None)
+    }
+
+    /// Like [`Self::find`], but works on the database in `given`, if there is one.
+    pub(crate) fn with_database(context: &Context, given: Option<&Path>) -> Result<Self> {
         let socket = doctor::qnetd_socket(&context.socket);
         let options = DaemonOptions::of(Source::at(&socket), QNETD.0);
         let settings: QnetdSettings = options.settings();
-        let dir = PathBuf::from(settings.nss_db_dir);
+        let used = PathBuf::from(settings.nss_db_dir);
+        let dir = given.map_or_else(|| Ok(used.clone()), std::path::absolute)?;
+        let paths = (fs::canonicalize(&dir), fs::canonicalize(&used));
+        let uses_database = dir == used || matches!(paths, (Ok(one), Ok(other)) if one == other);
         if dir
             .read_dir()
             .is_err_and(|error| error.kind() == ErrorKind::PermissionDenied)
@@ -47,6 +57,7 @@ impl Installed {
         }
         Ok(Self {
             socket,
+            uses_database,
             has_moved: moved_database(&dir).is_some(),
             certificates: ServerCertificates::at(dir.clone()),
             database: dir,

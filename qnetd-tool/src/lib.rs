@@ -45,9 +45,10 @@ pub fn commands() -> clap::Command {
 
 fn execute(command: Command, context: &Context) -> Result<Exit, Failed> {
     Ok(match command {
-        Command::Status { cluster, timeout } => {
-            status::run(context, cluster.map(reports::name_of).as_ref(), timeout)
-        }
+        Command::Status { table: true, .. } | Command::Server => reports::server(context)?,
+        Command::Status {
+            cluster, timeout, ..
+        } => status::run(context, cluster.map(reports::name_of).as_ref(), timeout),
         Command::Nodes { cluster } => reports::nodes(context, cluster)?,
         Command::Doctor => doctor::run(&context.socket, context.format),
         Command::Explain { cluster } => reports::explain(context, cluster.name())?,
@@ -68,7 +69,7 @@ fn execute(command: Command, context: &Context) -> Result<Exit, Failed> {
         Command::TestHooks => tool_common::doctor::test_hooks(context),
         Command::Metrics(options) => reports::metrics(context, options),
         Command::Token(command) => certs::token(context, &command),
-        Command::Certs { command } => certs::certs(context, command),
+        Command::Certs(options) => certs::certs(context, options),
         Command::Backup(options) => backup::backup(context, &options),
         Command::Restore(options) => backup::restore(context, &options),
         Command::TakeOver { cluster, options } => {
@@ -79,7 +80,6 @@ fn execute(command: Command, context: &Context) -> Result<Exit, Failed> {
         }
         Command::Shutdown(options) => shutdown::run(context, options, WITHOUT_DAEMON),
         Command::Text(request) => context.tool.ask_for_text(context.daemon(), &request),
-        Command::Server => reports::server(context)?,
     })
 }
 

@@ -1,4 +1,4 @@
-//! Formats the state that `--watch` shows above the events.
+//! Formats the state that `watch` shows above the events.
 
 use crate::table;
 use libqdevice::report::{ClusterList, ServerReport};

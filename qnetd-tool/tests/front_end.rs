@@ -36,6 +36,7 @@ fn subcommands_ask_the_daemon() {
     for line in [
         "explain -c K --json",
         "history --table K",
+        "status --table",
         "what-if 1, 2 / 3 --without 1",
         "take-over K --yes",
         "shutdown --dry-run",
@@ -46,18 +47,17 @@ fn subcommands_ask_the_daemon() {
 
 #[test]
 fn two_operations_never_stop_the_daemon() {
-    for line in [
-        "--doctor -H",
-        "-H --doctor",
-        "-s --explain",
-        "--watch --history",
-    ] {
+    for line in ["--metrics -H", "-H --prometheus"] {
         expect(line, "cannot be used together", 1);
     }
     expect("doctor -H", "unexpected argument '-H'", 1);
-    for line in ["-l -H", "--explain --explain", "status -s", "word -H"] {
-        expect(line, TRIED, 3);
-    }
+    expect("word -H", "unrecognized subcommand 'word'", 1);
+    expect(
+        "--doctor -H",
+        "Did you mean 'corosync-qnetd-tool doctor'?",
+        1,
+    );
+    expect("-l -H", TRIED, 3);
     expect("--metrics --prometheus", "corosync_qnetd_up 0", 0);
 }
 

@@ -1,10 +1,11 @@
 use crate::handshakes::MAX_ACTIVE;
+use crate::permits::Permits;
 use libqdevice::base::{Level, RejectReason};
 use libqdevice::io::log::{counted, tell_of};
+use libqdevice::io::open_file_advice;
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv6Addr};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use tokio::sync::Semaphore;
 
 /// Limits the number of connections, so that file descriptors do not run out.
 ///
@@ -24,7 +25,7 @@ pub(crate) struct Slot {
     pending: Pending,
     network: IpAddr,
     /// Permits for TLS handshakes that all connections of this address share.
-    pub(crate) handshakes: Arc<Semaphore>,
+    pub(crate) handshakes: Arc<Permits>,
 }
 
 /// Connections that have not joined a cluster yet, by source network.
@@ -34,7 +35,7 @@ type Pending = Arc<Mutex<BTreeMap<IpAddr, Network>>>;
 struct Network {
     connections: usize,
     /// Permits for TLS handshakes.
-    handshakes: Arc<Semaphore>,
+    handshakes: Arc<Permits>,
 }
 
 impl ConnectionLimit {
@@ -69,7 +70,7 @@ impl ConnectionLimit {
             } else {
                 let found = pending.entry(network).or_insert_with(|| Network {
                     connections: 0,
-                    handshakes: Arc::new(Semaphore::new(MAX_ACTIVE / 2)),
+                    handshakes: Permits::new(MAX_ACTIVE / 2),
                 });
                 found.connections += 1;
                 return Some(Slot {
@@ -82,9 +83,13 @@ impl ConnectionLimit {
         // No `peer` here: lines about all addresses then share one rate limit. Otherwise a client
         // with many addresses could flood the log.
         let facts = counted(RejectReason::TooManyClients.word());
-        let text = format!(
-            "Closing connection from {address}: {reason} (limit {limit}, derived from the open file limit)"
-        );
+        // `-m` may be what limits the pending connections.
+        let advice = if limit < self.slots / 2 {
+            "This limit follows from the option -m".to_owned()
+        } else {
+            open_file_advice()
+        };
+        let text = format!("Closing connection from {address}: {reason} (limit {limit}). {advice}");
         tell_of(Level::Error, &facts, &text);
         None
     }

@@ -4,7 +4,7 @@ use libqdevice::report::Failure;
 use libqdevice::server::Notice;
 use std::collections::VecDeque;
 
-/// Last failure of each client, for `--explain` and `--doctor`.
+/// Last failure of each client, for `explain` and `doctor`.
 ///
 /// Clients are distinguished by cluster name and IP address.
 #[derive(Debug, Default)]

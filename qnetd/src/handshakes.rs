@@ -1,12 +1,14 @@
+use crate::permits::Permits;
 use libqdevice::io::framed::Framed;
 use libqdevice::io::lower_priority;
 use libqdevice::tls::{Acceptor, Shown, TlsFault, Transport};
+use std::future::poll_fn;
 use std::io;
 use std::num::NonZero;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::runtime::{Builder, Handle, Runtime};
-use tokio::sync::Semaphore;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
@@ -15,15 +17,15 @@ use tokio::time::timeout;
 /// A handshake takes a thousand times as long as a message. On these threads, thousands of
 /// reconnecting clients do not delay the clients that are already connected.
 ///
-/// Only a few handshakes can start at the same time, because each needs much memory at first.
-/// Handshakes that wait for a slow client do not count towards this limit.
+/// A handshake only starts when a thread is about to be free, so that it does not delay those that
+/// have started. The newest client is the next to start.
 #[derive(Debug, Clone)]
 pub(crate) struct HandshakePool {
     threads: Handle,
     /// Permits for all running handshakes.
-    active: Arc<Semaphore>,
-    /// Permits for handshakes that have just started.
-    starting: Arc<Semaphore>,
+    active: Arc<Permits>,
+    /// Permits for handshakes that wait for a thread to answer the first message of the client.
+    starting: Arc<Permits>,
 }
 
 /// Handshake to perform.
@@ -33,7 +35,7 @@ pub(crate) struct Handshake {
     pub(crate) pool: HandshakePool,
     /// Permits that the client shares with others of its address. Without them, one address could
     /// use up all permits of the pool with silent clients.
-    pub(crate) of_address: Arc<Semaphore>,
+    pub(crate) of_address: Arc<Permits>,
 }
 
 impl HandshakePool {
@@ -48,8 +50,8 @@ impl HandshakePool {
             .build()?;
         let pool = Self {
             threads: runtime.handle().clone(),
-            active: Arc::new(Semaphore::new(MAX_ACTIVE)),
-            starting: Arc::new(Semaphore::new(threads * STARTING_PER_THREAD)),
+            active: Permits::new(MAX_ACTIVE),
+            starting: Permits::new(threads * STARTING_PER_THREAD),
         };
         Ok((runtime, pool))
     }
@@ -74,25 +76,40 @@ impl Handshake {
             pool,
             of_address,
         } = self;
-        // The semaphores are never closed, so this always succeeds.
-        let address_permit = of_address.acquire_owned().await;
-        let active_permit = Arc::clone(&pool.active).acquire_owned().await;
-        let starting_permit = Arc::clone(&pool.starting).acquire_owned().await;
+        let first_message = async {
+            framed.send_all().await.map_err(TlsFault::internal)?;
+            if let (Transport::Plain(stream), false) = (framed.stream(), framed.has_unread()) {
+                // The handshake reports a connection that has ended.
+                let _ = stream.peek(&mut [0]).await;
+            }
+            Ok(())
+        };
+        // Without its first message, a client would use its turn up before any work is done.
+        let arrived = timeout(TIMEOUT, first_message).await;
+        arrived.unwrap_or_else(|_| Err(TlsFault::too_slow(TIMEOUT)))?;
+        let permits = async {
+            (
+                of_address.acquire().await,
+                pool.active.acquire().await,
+                pool.starting.acquire().await,
+            )
+        };
+        let Ok((address_permit, active_permit, starting_permit)) = timeout(MAX_WAIT, permits).await
+        else {
+            return Err(TlsFault::internal(
+                "too many other clients are starting TLS at the same time",
+            ));
+        };
         let work = async move {
             let _permits = (address_permit, active_permit);
-            let work = async {
-                framed.send_all().await.map_err(TlsFault::internal)?;
-                let (transport, start) = framed.into_parts();
-                acceptor.accept(transport, start).await
-            };
-            let work = async {
-                tokio::pin!(work);
-                if let Ok(result) = timeout(STARTING_TIME, &mut work).await {
-                    return result;
-                }
-                drop(starting_permit);
-                work.await
-            };
+            let (transport, start) = framed.into_parts();
+            let mut work = pin!(acceptor.accept(transport, start));
+            let mut starting_permit = Some(starting_permit);
+            let work = poll_fn(|context| {
+                // After the first call, the handshake only waits for its client.
+                let _permit = starting_permit.take();
+                work.as_mut().poll(context)
+            });
             let result = timeout(TIMEOUT, work).await;
             result.unwrap_or_else(|_| Err(TlsFault::too_slow(TIMEOUT)))
         };
@@ -124,15 +141,13 @@ const THREADS_MAX: usize = 16;
 /// Maximum number of running handshakes. Each uses about 50 kB.
 pub(crate) const MAX_ACTIVE: usize = 1024;
 
-/// Maximum number of handshakes that start at the same time, per thread.
-///
-/// Enough to keep a thread busy while some clients have not replied yet.
-const STARTING_PER_THREAD: usize = 64;
+/// Number of new handshakes that may wait for each thread, so that it does not become idle.
+const STARTING_PER_THREAD: usize = 4;
 
-/// Time after which a handshake no longer counts as starting. Most clients reply sooner.
-const STARTING_TIME: Duration = Duration::from_millis(250);
+/// Maximum wait for the permits. By default, the client has given up by then.
+const MAX_WAIT: Duration = Duration::from_secs(8);
 
-/// Maximum duration of a handshake. Clients time out after 8 s by default.
+/// Maximum duration of a handshake.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
 #[cfg(test)]
@@ -141,6 +156,8 @@ mod tests {
     use libqdevice::certs::{Authority, Credential, DenyList, KeyKind, generate_key};
     use libqdevice::tls::ClientCertificate;
     use tokio::net::{TcpListener, TcpStream};
+
+    const SLACK: Duration = Duration::from_millis(100);
 
     fn acceptor() -> Acceptor {
         let key = || generate_key(KeyKind::P256).unwrap();
@@ -153,19 +170,29 @@ mod tests {
         Acceptor::new(&own, &anchors, list, ClientCertificate::NotAsked).unwrap()
     }
 
-    fn handshake(acceptor: &Acceptor, active: &Arc<Semaphore>) -> Handshake {
+    fn handshake(acceptor: &Acceptor, active: &Arc<Permits>) -> Handshake {
         Handshake {
             acceptor: acceptor.clone(),
             pool: HandshakePool {
                 threads: Handle::current(),
                 active: Arc::clone(active),
-                starting: Arc::new(Semaphore::new(1)),
+                starting: Permits::new(1),
             },
-            of_address: Arc::new(Semaphore::new(2)),
+            of_address: Permits::new(2),
         }
     }
 
+    /// Returns a connection on which the client has sent only the first byte of the handshake.
     async fn connection() -> (TcpStream, Framed<Transport>) {
+        let (client, server) = silent_connection().await;
+        client.try_write(&[22]).unwrap();
+        if let Transport::Plain(stream) = server.stream() {
+            stream.peek(&mut [0]).await.unwrap();
+        }
+        (client, server)
+    }
+
+    async fn silent_connection() -> (TcpStream, Framed<Transport>) {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
         let (client, server) = tokio::join!(TcpStream::connect(address), listener.accept());
@@ -183,7 +210,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn stalled_handshake_times_out() {
-        let (acceptor, active) = (acceptor(), Arc::new(Semaphore::new(1)));
+        let (acceptor, active) = (acceptor(), Permits::new(1));
         let (_client, server) = connection().await;
         let (_other_client, other_server) = connection().await;
         let started = tokio::time::Instant::now();
@@ -191,17 +218,16 @@ mod tests {
             handshake(&acceptor, &active).run(server),
             handshake(&acceptor, &active).run(other_server)
         );
-        let text = "timed out after 10 seconds";
-        assert_eq!(one.unwrap_err().to_string(), text);
-        assert_eq!(other.unwrap_err().to_string(), text);
-        // There is one permit, so the second starts after the first.
-        assert!(started.elapsed() >= 2 * TIMEOUT);
+        assert_eq!(one.unwrap_err().to_string(), "timed out after 10 seconds");
+        // There is one permit, so the second never starts.
+        assert!(other.unwrap_err().to_string().starts_with("too many other"));
+        assert!(started.elapsed() < 2 * TIMEOUT);
         assert_eq!(active.available_permits(), 1);
     }
 
     #[tokio::test(start_paused = true)]
-    async fn stalled_handshake_barely_delays_next() {
-        let (acceptor, active) = (acceptor(), Arc::new(Semaphore::new(2)));
+    async fn stalled_handshake_does_not_delay_next() {
+        let (acceptor, active) = (acceptor(), Permits::new(2));
         let (_client, server) = connection().await;
         let (_other_client, other_server) = connection().await;
         let one = handshake(&acceptor, &active);
@@ -213,16 +239,13 @@ mod tests {
         let (one, other) = tokio::join!(one.run(server), other.run(other_server));
         assert!(one.is_err() && other.is_err());
         let waited = started.elapsed();
-        assert!(
-            waited >= TIMEOUT + STARTING_TIME && waited < TIMEOUT + 2 * STARTING_TIME,
-            "{waited:?}"
-        );
+        assert!(waited >= TIMEOUT && waited < TIMEOUT + SLACK, "{waited:?}");
     }
 
     #[tokio::test(start_paused = true)]
     async fn address_without_permits_does_not_delay_others() {
-        let (acceptor, active) = (acceptor(), Arc::new(Semaphore::new(2)));
-        let of_address = Arc::new(Semaphore::new(1));
+        let (acceptor, active) = (acceptor(), Permits::new(2));
+        let of_address = Permits::new(1);
         let same = || Handshake {
             of_address: Arc::clone(&of_address),
             ..handshake(&acceptor, &active)
@@ -236,14 +259,55 @@ mod tests {
             let _result = handshake(&acceptor, &active).run(other).await;
             started.elapsed()
         };
-        let (_, took) = tokio::join!(stalled, other);
-        assert!(took < TIMEOUT + 2 * STARTING_TIME, "{took:?}");
-        assert!(started.elapsed() >= 2 * TIMEOUT);
+        let ((_, queued), took) = tokio::join!(stalled, other);
+        assert!(took >= TIMEOUT && took < TIMEOUT + SLACK, "{took:?}");
+        assert!(
+            queued
+                .unwrap_err()
+                .to_string()
+                .starts_with("too many other")
+        );
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn silent_client_takes_no_slot() {
+        let (acceptor, active) = (acceptor(), Permits::new(1));
+        let (_client, server) = silent_connection().await;
+        let (result, free) = tokio::join!(handshake(&acceptor, &active).run(server), async {
+            tokio::time::sleep(Duration::from_secs(1)).await;
+            active.available_permits()
+        });
+        assert_eq!(free, 1);
+        assert_eq!(
+            result.unwrap_err().to_string(),
+            "timed out after 10 seconds"
+        );
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn newest_client_gets_the_next_slot() {
+        let (acceptor, active) = (acceptor(), Permits::new(1));
+        let (_client, older) = connection().await;
+        let (_other_client, newer) = connection().await;
+        let held = active.acquire().await;
+        let (older, newer, ()) = tokio::join!(
+            handshake(&acceptor, &active).run(older),
+            async {
+                tokio::time::sleep(Duration::from_secs(1)).await;
+                handshake(&acceptor, &active).run(newer).await
+            },
+            async {
+                tokio::time::sleep(Duration::from_secs(2)).await;
+                drop(held);
+            }
+        );
+        assert!(older.unwrap_err().to_string().starts_with("too many other"));
+        assert_eq!(newer.unwrap_err().to_string(), "timed out after 10 seconds");
     }
 
     #[tokio::test]
     async fn dropped_handshake_releases_its_slot() {
-        let (acceptor, active) = (acceptor(), Arc::new(Semaphore::new(1)));
+        let (acceptor, active) = (acceptor(), Permits::new(1));
         let (_client, server) = connection().await;
         {
             let work = handshake(&acceptor, &active).run(server);
@@ -254,6 +318,6 @@ mod tests {
                 () = tokio::task::yield_now() => {}
             }
         }
-        let _active_permit = active.acquire().await.unwrap();
+        let _active_permit = active.acquire().await;
     }
 }

@@ -5,8 +5,20 @@
 //! complete, and not earlier: it would lose its vote.
 
 use libqdevice::base::{ClusterName, Time};
-use libqdevice::report::{ClusterReport, Moment};
+use libqdevice::certs::{AUTHORITY_FILE, key_number, parse_authority};
 use libqdevice::server::{Action, Server};
+use std::fs;
+use std::path::Path;
+
+/// Returns the identity of a server that runs with `-s off`, so that a change of `-s` does not turn
+/// it into another arbiter. Reads the exported CA certificate, because that does not need NSS.
+///
+/// Returns `None` if that certificate is missing.
+pub(crate) fn without_tls(database: &Path) -> Option<u64> {
+    let text = fs::read(database.join(AUTHORITY_FILE)).ok()?;
+    let authority = parse_authority(&text).ok()?;
+    key_number(&authority).ok()
+}
 
 /// Progress of a change of the identity.
 #[derive(Debug, Default)]
@@ -38,33 +50,21 @@ impl IdentityChange {
         if server.identity() != self.wanted {
             let names = server.cluster_names();
             // Until then, a node that is alone keeps its vote when it reconnects.
-            let is_complete = |name| report(server, name).as_ref().is_some_and(is_complete);
+            let is_complete = |name| server.is_complete(name) == Some(true);
             if !names.is_empty() && !names.iter().any(is_complete) {
                 return;
             }
             server.set_identity(self.wanted);
             self.untold = names;
         }
-        self.untold.retain(|name| match report(server, name) {
-            Some(report) if is_complete(&report) => {
+        self.untold.retain(|name| match server.is_complete(name) {
+            Some(true) => {
                 server.send_identity(name, out);
                 false
             }
-            report => report.is_some(),
+            Some(false) => true,
+            None => false,
         });
         self.is_pending = !self.untold.is_empty();
     }
-}
-
-fn report(server: &Server, name: &ClusterName) -> Option<ClusterReport> {
-    server.cluster_report(name, &|_| Moment::default())
-}
-
-/// Whether all configured nodes are connected and in one partition. Then they do not need the vote.
-fn is_complete(cluster: &ClusterReport) -> bool {
-    cluster.nodes.iter().all(|node| {
-        let is_present =
-            |id| node.membership.contains(&id) && cluster.nodes.iter().any(|other| other.id == id);
-        !node.configured.is_empty() && node.configured.iter().all(|one| is_present(one.id))
-    })
 }

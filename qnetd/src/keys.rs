@@ -18,6 +18,7 @@ use std::sync::{Mutex, PoisonError};
 #[derive(Debug, Clone)]
 pub(crate) struct Keys {
     pub(crate) acceptor: Acceptor,
+    /// Certificates on the deny list, and those of connected clients that are revoked otherwise.
     pub(crate) revoked: BTreeSet<Fingerprint>,
     /// Number derived from the key of the CA, by which the nodes recognise this server. All
     /// arbiters with the same database have the same one.
@@ -32,7 +33,7 @@ pub(crate) struct KeySource {
     pub(crate) dir: PathBuf,
     nickname: String,
     ask: ClientCertificate,
-    /// Keys that were loaded last.
+    /// Keys that were loaded last, with only the deny list in [`Keys::revoked`].
     last: Mutex<Option<Keys>>,
 }
 
@@ -63,11 +64,16 @@ impl KeySource {
         let mut last = self.last.lock().unwrap_or_else(PoisonError::into_inner);
         let none = BTreeSet::new();
         let revoked = last.as_ref().map_or(&none, |keys| &keys.revoked);
-        let loaded = match (self.load_all(revoked), last.clone()) {
+        let mut loaded = match (self.load_all(revoked), last.clone()) {
             (Err(error), Some(keys)) => self.add_revocations(keys, error)?,
             (loaded, _) => loaded?,
         };
-        *last = Some(loaded.value.clone());
+        let keys = &mut loaded.value;
+        if let Some(earlier) = &*last {
+            keys.acceptor.succeed(&earlier.acceptor);
+        }
+        *last = Some(keys.clone());
+        keys.revoked.extend(keys.acceptor.revoked_in_use()?);
         Ok(loaded)
     }
 

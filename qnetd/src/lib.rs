@@ -19,6 +19,7 @@
 //! grace             grace period after the daemon was paused
 //! keys              certificates for TLS
 //! handshakes        threads for TLS handshakes
+//! permits           semaphore that serves the newest waiter first
 //! failures          last failure of each client
 //! joins             nodes that join with a token
 //! state             file with the votes that nodes may hold after a restart
@@ -46,6 +47,7 @@ mod listener;
 mod mailbox;
 mod main_loop;
 mod memory_budget;
+mod permits;
 mod quota;
 mod run;
 mod state;

@@ -12,6 +12,7 @@ use std::task::Poll;
 use std::thread;
 use std::time::Duration;
 use tokio::net::{TcpListener, TcpStream};
+use tokio::task::JoinHandle;
 
 /// Opens the listening socket.
 ///
@@ -72,6 +73,8 @@ fn bind(listen: &Listen, backlog: u32) -> io::Result<StdListener> {
 pub(crate) struct Listener {
     socket: TcpListener,
     pause: AcceptBackoff,
+    /// Empty task, queued after the last batch. Once it has run, so have the tasks before it.
+    turn: Option<JoinHandle<()>>,
 }
 
 impl Listener {
@@ -80,11 +83,20 @@ impl Listener {
         Ok(Self {
             socket: TcpListener::from_std(socket)?,
             pause: AcceptBackoff::default(),
+            turn: None,
         })
     }
 
     /// Waits for new clients and appends them to `accepted`, up to a limit. Cancel safe.
+    ///
+    /// After a full batch, it first lets all waiting tasks run. Otherwise a storm would make their
+    /// queue ever longer, and the heartbeats of connected nodes would wait behind it.
     pub(crate) async fn accept(&mut self, accepted: &mut Vec<(TcpStream, SocketAddr)>) {
+        if let Some(turn) = &mut self.turn {
+            // An empty task cannot fail.
+            let _ = turn.await;
+            self.turn = None;
+        }
         loop {
             self.pause.over().await;
             let failed = poll_fn(|cx| {
@@ -101,6 +113,9 @@ impl Listener {
             .await;
             if let Some(error) = failed {
                 self.pause.begin("connection", &error);
+            }
+            if accepted.len() == ACCEPT_BATCH {
+                self.turn = Some(tokio::spawn(async {}));
             }
             if !accepted.is_empty() {
                 return;
@@ -257,6 +272,23 @@ mod tests {
             .map(|_| StdStream::connect_timeout(&address, timeout).unwrap())
             .collect();
         assert_eq!(clients.len(), 100);
+    }
+
+    #[tokio::test]
+    async fn waiting_tasks_run_between_full_batches() {
+        let socket = bind_to((Ipv4Addr::LOCALHOST, 0).into(), 4096).unwrap();
+        let address = socket.local_addr().unwrap();
+        let connect = |_| std::net::TcpStream::connect(address).unwrap();
+        let _clients: Vec<_> = (0..=ACCEPT_BATCH).map(connect).collect();
+        let mut listener = Listener::serve(socket).unwrap();
+        listener.accept(&mut Vec::new()).await;
+        assert!(listener.turn.is_some());
+
+        // These are more tasks than the runtime polls before it returns to the main loop.
+        let tasks: Vec<_> = (0..1000).map(|_| tokio::spawn(async {})).collect();
+        listener.turn = Some(tokio::spawn(async {}));
+        listener.accept(&mut Vec::new()).await;
+        assert!(tasks.iter().all(JoinHandle::is_finished));
     }
 
     #[test]

@@ -56,8 +56,9 @@ impl MainLoop {
                 () = stop => {}
                 () = shutdown.notified() => {}
             }
-            // Dropping the file during its last write would block the clients.
+            // Dropping a file during its last write would block the clients.
             let _health_file = hub.lock().take_health_file();
+            let _registry_file = hub.lock().take_registry_file();
             let writable = async { self.state_file?.when_writable().await };
             tokio::join!(writable, disk_work::finish()).0
         };
@@ -71,6 +72,7 @@ impl MainLoop {
                     reached?;
                     hub.lock().handle_timeout();
                     hub.lock().check_health(&mut self.hooks);
+                    hub.lock().save_registry_if_due();
                 }
                 () = earlier.notified() => {}
                 delivery = self.hooks.delivery() => hub.lock().on_delivery(delivery),

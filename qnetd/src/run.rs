@@ -4,6 +4,7 @@ use crate::dbus;
 use crate::event_publisher::{EventPublisher, HubRequest};
 use crate::handshakes::HandshakePool;
 use crate::hub::Hub;
+use crate::identity;
 use crate::joins::Joins;
 use crate::keys::{KeySource, Keys, Tls};
 use crate::listener::{self, Listener};
@@ -122,7 +123,7 @@ fn serve(cli: &Cli, readiness: &mut Option<Readiness>) -> Result<(), Fatal> {
         check_directory(source)?;
     }
     let database = source.as_ref().map(|source| source.dir.clone());
-    let state_file = StateFile::new(settings, database.clone());
+    let state_file = StateFile::new(settings, cli.tls);
     let _lock = LockFile::acquire(Path::new(&settings.lock_file)).map_err(|error| Fatal {
         level: Level::Error,
         text: error.to_string(),
@@ -136,7 +137,10 @@ fn serve(cli: &Cli, readiness: &mut Option<Readiness>) -> Result<(), Fatal> {
                 .to_owned(),
     })?;
     let keys = source.map(load_keys).transpose()?;
-    let identity = keys.as_ref().and_then(|(keys, _)| keys.identity);
+    let identity = match &keys {
+        Some((keys, _)) => keys.identity,
+        None => identity::without_tls(Path::new(&settings.nss_db_dir)),
+    };
     let listener =
         listener::bind_or_wait(&cli.listen, settings.listen_backlog).map_err(|error| {
             fatal(
@@ -179,7 +183,10 @@ fn serve(cli: &Cli, readiness: &mut Option<Readiness>) -> Result<(), Fatal> {
         server.restore(clock::now(), memory);
         let hub = Hub::new(server, settings, tls, joins, event_publisher, descriptors);
         let main_loop = MainLoop {
-            hub: hub.with_health_file(settings).shared(),
+            hub: hub
+                .with_health_file(settings)
+                .with_registry_file(settings)
+                .shared(),
             state_file: match settings.vote_handover {
                 Handover::Safe => state_file,
                 // The server never waits for a vote to expire, so it need not remember any.
@@ -410,7 +417,7 @@ fn print_and_fail(text: &str) -> ExitCode {
     ExitCode::FAILURE
 }
 
-const NO_DATABASE_FIX: &str = "Fix: corosync-qnetd-certutil -i (or disable TLS with -s off)";
+const NO_DATABASE_FIX: &str = "Fix: corosync-qnetd-certutil -i";
 
 /// Maximum number of queued results of joining nodes.
 const JOIN_NOTICES: usize = 16;

@@ -1,13 +1,13 @@
 //! File that keeps the votes of the nodes from a clean stop until the next start.
 
-use libqdevice::base::{StoredFault, Time, check_version, text_version};
+use libqdevice::base::{StoredFault, Time, TlsSupport, check_version, text_version};
 use libqdevice::certs::Database;
 use libqdevice::io::clock;
 use libqdevice::io::disk_work::STOP_TIMEOUT;
 use libqdevice::io::log::tell;
 use libqdevice::io::os_error::Numbered;
 use libqdevice::io::stored_file::{self, PRIVATE};
-use libqdevice::server::{Memory, QnetdSettings};
+use libqdevice::server::{Memory, QnetdSettings, ServerConfig};
 use std::fs;
 use std::io::{self, Write as _};
 use std::os::unix::fs::MetadataExt as _;
@@ -24,8 +24,9 @@ pub(crate) struct StateFile {
     path: PathBuf,
     /// When the last server started and stopped. `None` if unknown.
     last_run: Option<(SystemTime, Time)>,
-    /// Directory with the certificates of this server. `None` without TLS.
-    database: Option<PathBuf>,
+    /// Directory with the certificates of this server, if it has any.
+    database: PathBuf,
+    tls: TlsSupport,
 }
 
 impl StateFile {
@@ -33,14 +34,15 @@ impl StateFile {
     ///
     /// This must be called before the server creates its lock file and local socket, because it
     /// inspects what the previous server left at those paths.
-    pub(crate) fn new(settings: &QnetdSettings, database: Option<PathBuf>) -> Option<Self> {
+    pub(crate) fn new(settings: &QnetdSettings, tls: TlsSupport) -> Option<Self> {
         if settings.state_file.is_empty() {
             return None;
         }
         Some(Self {
             path: PathBuf::from(&settings.state_file),
             last_run: last_run(settings),
-            database,
+            database: PathBuf::from(&settings.nss_db_dir),
+            tls,
         })
     }
 
@@ -52,6 +54,12 @@ impl StateFile {
     /// nodes still have a vote.
     fn take(&self, identity: Option<u64>) -> Option<Memory> {
         match self.read_and_delete() {
+            // Without TLS, the nodes of such a server are still told that it has no identity.
+            Ok(Some(memory))
+                if self.tls == TlsSupport::Unsupported && !memory.is_of_other_server(None) =>
+            {
+                Some(memory.without_identity())
+            }
             Ok(Some(memory)) if !self.is_own(&memory, identity) => {
                 tell!(
                     Notice,
@@ -83,7 +91,7 @@ impl StateFile {
             let mut paths = files.map(|name| dir.join(name)).chain([dir.to_owned()]);
             paths.all(|path| is_unchanged_since(&path, memory.saved_at()))
         };
-        !memory.is_of_other_server(identity) && self.database.as_deref().is_none_or(is_in_place)
+        !memory.is_of_other_server(identity) && is_in_place(&self.database)
     }
 
     fn read_and_delete(&self) -> Result<Option<Memory>, String> {
@@ -258,7 +266,12 @@ fn server_id(settings: &QnetdSettings, identity: Option<u64>) -> Option<u64> {
             path.display()
         );
     });
-    Some(stored.ok()?.or(identity).unwrap_or(1))
+    Some(
+        stored
+            .ok()?
+            .or(identity)
+            .unwrap_or(ServerConfig::ID_WITHOUT_CERTIFICATES),
+    )
 }
 
 /// Returns the id in a file. `None` if the file is missing or empty.
@@ -306,6 +319,7 @@ mod tests {
             let path = |name| self.0.path().join(name).to_string_lossy().into_owned();
             QnetdSettings {
                 state_file: path("state.json"),
+                nss_db_dir: path("qnetd/nssdb"),
                 lock_file: path("lock"),
                 local_socket_file: path("socket"),
                 ..QnetdSettings::default()
@@ -313,7 +327,7 @@ mod tests {
         }
 
         fn state_file(&self) -> StateFile {
-            StateFile::new(&self.settings(), None).unwrap()
+            StateFile::new(&self.settings(), TlsSupport::Unsupported).unwrap()
         }
 
         fn write(&self, name: &str, text: &str) {
@@ -370,7 +384,7 @@ mod tests {
             };
             fs::create_dir_all(home.join("nssdb")).unwrap();
             run("touch nssdb/cert9.db nssdb/key4.db && cp -a nssdb ../copy");
-            let file = StateFile::new(&dir.settings(), Some(home.join("nssdb"))).unwrap();
+            let file = StateFile::new(&dir.settings(), TlsSupport::Supported).unwrap();
             thread::sleep(Duration::from_millis(20));
             file.save(&memory(boot_id().unwrap()));
             thread::sleep(Duration::from_millis(20));

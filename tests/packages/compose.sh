@@ -227,18 +227,19 @@ odd_starts() {
     local fix
     say "Arguments, and the doctor's advice"
     on server 'chown -R 5403 /srv/nas && chown 0 /srv/nas/state && chmod 755 /srv/nas/state'
-    step server "$engine run -d --name qnetd --cap-drop all -v /srv/nas:/data $image -d"
+    step server "$engine run -d --name qnetd --cap-drop all -v /srv/nas:/data $image -ds on -c off"
     container_serves
-    check "the start warns of the lost -s req" on server "$engine logs qnetd 2>&1 | grep 'Warning: .*Fix: add -s req'"
+    check "-s overrides the default" on server "$engine exec qnetd corosync-qnetd-tool -s | grep 'TLS:.*Supported'"
     runs server "$engine exec qnetd corosync-qnetd-tool doctor" >/dev/null
-    says "set the option -s req in the container's arguments"
+    says "set the option -c on in the container's arguments"
     check "the doctor names nothing that the image lacks" fails grep -e systemctl -e /etc/default -e 'as root' "$work/output"
     fix=$(sed -n -e 's/CONTAINER/qnetd/' -e "s#IMAGE#$image#" -e "s/^ *Fix: run \($engine run .*'\).*/\1/p" "$work/output")
     step server "${fix:-false}"
     removes_container
-    step server "$engine run -d --name qnetd --cap-drop all -v /srv/nas:/data $image -ds req"
+    step server "$engine run -d --name qnetd --cap-drop all -v /srv/nas:/data $image -d"
     container_serves
-    check "with that option, the start does not warn" lacks Warning on server "$engine logs qnetd 2>&1"
+    check "other arguments keep -s req" on server "$engine exec qnetd corosync-qnetd-tool -s | grep 'TLS:.*Required'"
+    check "the start does not warn" lacks Warning on server "$engine logs qnetd 2>&1"
     check "and the doctor finds nothing" has_clean_doctor
     step server "$engine stop qnetd"
     runs server "$engine run --rm -v /srv/nas:/data --entrypoint corosync-qnetd-tool $image doctor" >/dev/null

@@ -88,7 +88,7 @@ fresh_installation() {
     inside systemd-analyze security --no-pager corosync-qnetd | tail -n 1
     check "the doctor's commands repair and start the server" sh_inside 'systemctl stop corosync-qnetd
         chown -R root:root /etc/corosync/qnetd/nssdb
-        corosync-qnetd-tool --doctor | sed -n "s/^ *Fix: run \(chown\|systemctl\)\([^,(]*\).*/\1\2/p" | sh -ex
+        corosync-qnetd-tool doctor | sed -n "s/^ *Fix: run \(chown\|systemctl\)\([^,(]*\).*/\1\2/p" | sh -ex
         systemctl is-active corosync-qnetd'
     soon "and the node has the vote again" is_connected
     check "the server is suspended" sh_inside 'systemctl kill -s STOP corosync-qnetd'

@@ -52,7 +52,7 @@ finds_no_more() { ! reports "$@" && grep -q '^ok ' "$work/report"; }
 
 proposed_commands() {
     local firewall
-    local server='corosync-qnetd-tool --doctor' node='corosync-qdevice-tool --doctor'
+    local server='corosync-qnetd-tool doctor' node='corosync-qdevice-tool doctor'
     say "Commands that the doctors propose"
     # The switch is in the network namespace of the server, whose firewall must not separate the
     # nodes.
@@ -157,7 +157,7 @@ guide_tasks() {
     step node2 'apt-get install -y -q ./corosync-qdevice_*.deb'
     follow $tasks 'Replace a node'
     soon "the new machine has the vote" votes 3
-    check "the old certificate is revoked" on server 'test "$(corosync-qnetd-certutil --list | grep -c "State:.*revoked")" = 1'
+    check "the old certificate is revoked" on server 'test "$(corosync-qnetd-tool certs list | grep -c "State:.*revoked")" = 1'
 
     on server "ip address add $address/24 dev lan"
     follow $tasks 'Change the address of the arbiter'
@@ -170,12 +170,17 @@ guide_tasks() {
     name=$(grep '^corosync-qdevice-tool join' "$work/output")
     for node in $nodes; do step "$node" "$name"; done
     check "each node has two valid certificates" on server \
-        'test "$(corosync-qnetd-certutil --list | grep -A 8 "Node:" | grep -c "State:.*valid")" = 6'
+        'test "$(corosync-qnetd-tool certs list | grep -A 8 "Node:" | grep -c "State:.*valid")" = 6'
 
-    on server 'echo "COROSYNC_QNETD_OPTIONS=\"-s req\"" >/etc/default/corosync-qnetd'
-    follow $tasks 'Require TLS'
-    soon "all nodes have the vote with TLS required" votes 3
-    check "the server requires TLS" on server 'corosync-qnetd-tool -s | grep "TLS:.*Required"'
+    on node1 "sed -i 's/tls: required/tls: off/' /etc/corosync/corosync.conf"
+    copy_conf node2 node3
+    step node1 'corosync-cfgtool -R'
+    follow $tasks 'Turn TLS off'
+    soon "all nodes have the vote without TLS" votes 3
+    check "no node uses TLS" fails on server 'corosync-qnetd-tool -lv | grep "TLS active:.*Yes"'
+    follow $tasks 'Turn TLS on'
+    soon "all nodes have the vote with TLS" votes 3
+    check "all nodes are verified" on server 'test "$(corosync-qnetd-tool -lv | grep -c "certificate verified")" = 3'
 
     node=node3
     documented node3 'systemctl mask --now corosync-qdevice corosync' $tasks

@@ -7,7 +7,7 @@ set -u
 
 routine='quiet_routine quiet_outages quiet_boot'
 failures='lost_node lost_arbiter lost_quorum silence power_cut'
-delivery='broken_mail_server late_mail_server absent_mail_server restart_without_mail_server slow_mail_server released_mail_hook
+delivery='broken_mail_server late_mail_server absent_mail_server restart_without_mail_server slow_mail_server
     strict_relay long_names removed_device'
 
 exim_routine() { mail_trial bookworm exim4-daemon-light "$routine"; }
@@ -26,11 +26,8 @@ mail_trial() { # SUITE PACKAGE CASES
     say "Mails and signals: $2 on $1"
     made_root "$root" "$1" "corosync,libnss3-tools,$2" || return 1
     installed_machines "$root" || return
-    on server "echo 'COROSYNC_QNETD_OPTIONS=\"-s req\"' >$options; systemctl restart corosync-qnetd"
     for name in $machines; do
         record_signals "$name"
-        # The warnings of the set-up without -s req are not routine.
-        on "$name" 'journalctl --rotate; journalctl --vacuum-time=1s' >/dev/null 2>&1
     done
     all_join
     set_up_mail

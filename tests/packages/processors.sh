@@ -34,7 +34,7 @@ gives_vote() {
 }
 joins() {
     local command
-    command=$("$1" corosync-qnetd-certutil --token -n trial --host 127.0.0.1) &&
+    command=$("$1" corosync-qnetd-tool token trial --host 127.0.0.1) &&
         inside corosync-qdevice-net-certutil --join "${command##* }"
 }
 has_vote() { test "$("$1" corosync-qnetd-tool -l -v | grep -c -e 'Vote:.*(ACK)' -e 'TLS active:.*Yes')" = 2; }

@@ -62,7 +62,7 @@ pub enum Failed {
     /// The request needs a cluster name, because not exactly one of these clusters is connected.
     #[error("{}", no_cluster(&choice(.0)))]
     NoCluster(Vec<String>),
-    /// The operand of `--what-if` or `--without` is invalid, or names an unknown node.
+    /// The operand of `what-if` or `--without` is invalid, or names an unknown node.
     #[error("{0}")]
     Split(RequestError),
     #[error("{0}")]

@@ -1,10 +1,10 @@
 //! The front end of both tools: turns a command line into a typed command.
 //!
-//! clap parses subcommands. [`command_line`](crate::command_line) parses the options of the C tools
-//! and of earlier releases.
+//! clap parses subcommands. [`command_line`] parses a command line that
+//! starts with an option instead, such as `-s` of the C tools.
 
 use crate::answer::Source;
-use crate::command_line::{Form, Invocation, Task, UsageError};
+use crate::command_line::{self, Invocation, Operation};
 use crate::tool::{Exit, Tool};
 use clap::builder::styling::{AnsiColor, Styles};
 use clap::error::{ContextKind, ContextValue};
@@ -19,9 +19,6 @@ use std::process::ExitCode;
 
 /// The subcommands of a tool.
 pub trait Commands: Subcommand + Sized {
-    /// Operation that the options of earlier releases select.
-    type Task: Task;
-
     const TOOL: Tool;
     /// First line of `--help`.
     const ABOUT: &str;
@@ -31,14 +28,11 @@ pub trait Commands: Subcommand + Sized {
     /// Returns the command that runs on a terminal without arguments.
     fn status() -> Self;
 
-    /// Parses the options of earlier releases. `None` requests the usage text.
-    fn parse_options(
-        socket: &str,
-        args: Vec<OsString>,
-    ) -> Result<Option<Invocation<Self::Task>>, UsageError>;
+    /// Returns the options that work without a subcommand.
+    fn options() -> clap::Command;
 
-    /// Returns the command that does what these options do. `None` for `--help`.
-    fn of_options(invocation: Invocation<Self::Task>) -> Option<Self>;
+    /// Returns the command that performs an operation of these options.
+    fn of_options(operation: Operation) -> Self;
 }
 
 /// Settings that apply to every command.
@@ -118,8 +112,7 @@ pub fn declaration<C: Commands>() -> clap::Command {
         .after_help(format!(
             "{heading}Examples:{heading:#}\n\
              {examples}\n\n\
-             The options of the C version work as before:\n  {name} {}\n\
-             So do those of earlier releases, such as --doctor and --take-over.\n\n\
+             The options of the C version work as before:\n  {name} {}\n\n\
              Manual page: {name}(8)",
             C::TOOL.usage
         ))
@@ -133,50 +126,44 @@ const STYLES: Styles = Styles::styled()
 type Parsed<C> = ControlFlow<Exit, (C, Context)>;
 
 fn parse<C: Commands>(usual_socket: &str, args: Vec<OsString>) -> Parsed<C> {
-    let options = C::parse_options(usual_socket, args.clone());
     let has_subcommand = match after_global_options(&args) {
         None => io::stdout().is_terminal(),
-        Some(word) if !word.as_bytes().first().is_some_and(u8::is_ascii_alphabetic) => false,
-        // The C tools ignore a word before their options. But `doctor -H` must not stop the daemon.
-        Some(word) => match &options {
-            Ok(Some(invocation)) if invocation.ignored.is_some() => {
-                invocation.task.stops_daemon() && C::has_subcommand(&word.to_string_lossy())
-            }
-            Ok(_) | Err(_) => true,
-        },
+        Some(word) => word.as_bytes().first().is_some_and(u8::is_ascii_alphabetic),
     };
     if has_subcommand {
         return parse_subcommand(usual_socket, &args);
     }
     let tool = C::TOOL;
-    let invocation = match options {
-        Ok(Some(invocation)) => invocation,
-        Ok(None) => return ControlFlow::Break(tool.show_usage()),
+    let show = |option: &str| parse_subcommand(usual_socket, &[tool.name.into(), option.into()]);
+    match command_line::parse(&C::options(), args.clone()) {
+        Ok(Invocation::Usage) => ControlFlow::Break(tool.show_usage()),
+        Ok(Invocation::Help) => show("--help"),
+        Ok(Invocation::Version) => show("--version"),
+        Ok(Invocation::Run {
+            operation,
+            socket,
+            ignored,
+        }) => {
+            if let Some(argument) = ignored {
+                tool.complain(&format_args!("Warning: {argument}. Ignoring it"));
+            }
+            let context = Context {
+                tool,
+                socket: socket.unwrap_or_else(|| usual_socket.into()),
+                format: match operation {
+                    Operation::StatusAsJson | Operation::ListAsJson(_) => Format::Json,
+                    Operation::Text(_) | Operation::Metrics(_) => Format::Text,
+                },
+            };
+            ControlFlow::Continue((C::of_options(operation), context))
+        }
         Err(error) => {
             tool.complain(&error);
             if error == BadOption::Unknown('-').into() {
                 suggest_command::<C>(&args);
             }
-            return ControlFlow::Break(tool.show_usage());
+            ControlFlow::Break(tool.show_usage())
         }
-    };
-    if invocation.task == C::Task::VERSION {
-        return parse_subcommand(usual_socket, &[tool.name.into(), "--version".into()]);
-    }
-    if let Some(argument) = &invocation.ignored {
-        tool.complain(&format_args!("Warning: {argument}. Ignoring it"));
-    }
-    let context = Context {
-        tool,
-        socket: invocation.socket.clone(),
-        format: match invocation.form {
-            Form::Json => Format::Json,
-            Form::Text | Form::Table => Format::Text,
-        },
-    };
-    match C::of_options(invocation) {
-        Some(command) => ControlFlow::Continue((command, context)),
-        None => parse_subcommand(usual_socket, &[tool.name.into(), "--help".into()]),
     }
 }
 
@@ -259,7 +246,7 @@ fn without_careless_shutdown(mut error: clap::Error) -> clap::Error {
 fn suggest_command<C: Commands>(args: &[OsString]) {
     let name = C::TOOL.name;
     let is_unknown = |arg: &&OsString| {
-        C::parse_options("", vec![name.into(), (*arg).clone()])
+        command_line::parse(&C::options(), vec![name.into(), (*arg).clone()])
             .is_err_and(|error| error == BadOption::Unknown('-').into())
     };
     let Some(option) = args.iter().skip(1).find(is_unknown) else {

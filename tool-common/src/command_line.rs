@@ -1,8 +1,8 @@
-//! Parser for the options of the C tools and of earlier releases, such as `-s` and `--doctor`.
+//! Parser for the letters of the C tools, and for the long options of unattended programs.
 //!
-//! These options are frozen. A new operation is a subcommand: see [`cli`](crate::cli).
+//! A new operation is a subcommand: see [`cli`](crate::cli).
 
-use crate::answer::no_cluster;
+use crate::answer::TextRequest;
 use crate::metrics_output::{MetricsOutput, loopback};
 use crate::problem::{Problem, fix_sentence};
 use libqdevice::base::Verbosity;
@@ -10,156 +10,108 @@ use libqdevice::io::help_options;
 use libqdevice::io::options::{
     BadOption, Given, flag, parse_with_operands, unexpected, valued, valued_word, word,
 };
+use libqdevice::ipc::Command;
 use std::ffi::OsString;
-use std::os::unix::ffi::OsStrExt as _;
+use std::os::unix::ffi::OsStringExt as _;
 use std::path::PathBuf;
 
-/// Parsed command line.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Invocation<T> {
-    pub task: T,
-    pub form: Form,
-    pub verbosity: Verbosity,
-    pub cluster: Option<Vec<u8>>,
-    pub socket: PathBuf,
-    /// Description of an argument that is ignored, as in the C tools.
-    pub ignored: Option<String>,
+/// The wish of a command line.
+#[derive(Debug)]
+pub(crate) enum Invocation {
+    Usage,
+    Help,
+    Version,
+    Run {
+        operation: Operation,
+        socket: Option<PathBuf>,
+        /// Description of an argument that is ignored, as in the C tools.
+        ignored: Option<String>,
+    },
 }
 
-/// Operation of a tool.
-pub trait Task: Sized + PartialEq {
-    /// The task of `--help`.
-    const HELP: Self;
-    /// The task of `--version`.
-    const VERSION: Self;
-    /// The options that `--json` supports, for a message.
-    const WITH_JSON: &str;
-    /// The options that `--table` supports, for a message.
-    const WITH_TABLE: &str;
-    /// Long options whose value may continue in the next arguments.
-    const WITH_BLANKS: &[&str] = &[];
-
-    /// Returns the task that an option selects, if any.
-    fn selected_by(option: &Given) -> Result<Option<Self>, UsageError>;
-
-    /// Adds what other options say about the task.
-    fn completed(self, _options: &[Given]) -> Result<Self, UsageError> {
-        Ok(self)
-    }
-
-    /// Whether the task accepts this output format.
-    fn accepts(&self, form: Form) -> bool;
-
-    /// Whether this is the task of `-H`.
-    fn stops_daemon(&self) -> bool;
-}
-
-/// Returns the output of metrics that an option selects, if any.
-pub fn metrics_selected_by(option: &Given) -> Result<Option<MetricsOutput>, UsageError> {
-    Ok(match option.long.as_deref() {
-        Some(METRICS) => Some(MetricsOutput::OpenMetrics),
-        Some(PROMETHEUS) => Some(MetricsOutput::Prometheus),
-        Some(METRICS_LISTEN) => Some(MetricsOutput::Http(loopback(
-            &option.value.to_string_lossy(),
-        )?)),
-        _ => None,
-    })
-}
-
-/// Output format.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Form {
-    /// Text. For the options of the C tools, it is the same as theirs.
-    Text,
-    /// JSON as received from the daemon.
-    Json,
-    Table,
+/// Operation that options select.
+#[derive(Debug)]
+pub enum Operation {
+    /// `-s`, `-l` or `-H`. The daemon replies with the text of the C version.
+    Text(TextRequest),
+    /// `-s --json`.
+    StatusAsJson,
+    /// `-l --json`, with the cluster of `-c`.
+    ListAsJson(Option<OsString>),
+    Metrics(MetricsOutput),
 }
 
 /// Reason why a command line is rejected.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum UsageError {
+pub(crate) enum UsageError {
     #[error(transparent)]
     Option(#[from] BadOption),
     #[error("{0}")]
     Operand(String),
-    #[error("--without can only be used with --what-if")]
-    OnlyWithout,
-    #[error("--json can only be used with {0}")]
-    NoJson(&'static str),
-    #[error("--table can only be used with {0}")]
-    NoTable(&'static str),
-    #[error("{}", no_cluster(""))]
-    NoCluster,
-    #[error("'{0}' is not a number of seconds")]
-    NotSeconds(String),
+    #[error("--json cannot be used with {0}")]
+    NoJson(String),
     #[error(transparent)]
     NotLoopback(#[from] Problem),
     #[error("{0} and {1} cannot be used together. {fix}", fix = fix_sentence("run a separate command for each"))]
     TwoOperations(String, String),
 }
 
-impl<T: Task> Invocation<T> {
-    /// Parses the command line. `None` requests the usage text, which is also the default.
-    pub fn parse(
-        program: &clap::Command,
-        socket: &str,
-        args: impl IntoIterator<Item = OsString>,
-    ) -> Result<Option<Self>, UsageError> {
-        let mut task = None;
-        let mut operations = Vec::new();
-        let mut invocation = Self {
-            task: T::HELP,
-            form: Form::Text,
-            verbosity: Verbosity::Brief,
-            cluster: None,
-            socket: socket.into(),
-            ignored: None,
-        };
-        let (options, operands) = parse_with_operands(program, args);
-        let mut read = Vec::new();
-        for given in options {
-            let mut given = given?;
-            if T::WITH_BLANKS.contains(&given.long.as_deref().unwrap_or_default()) {
-                given.join_operands();
-            }
-            match (given.letter, given.long.as_deref().unwrap_or_default()) {
-                (_, JSON) => invocation.form = Form::Json,
-                (_, TABLE) => invocation.form = Form::Table,
-                (_, HELP) => return Ok(Some(invocation)),
-                (_, VERSION) => {
-                    invocation.task = T::VERSION;
-                    return Ok(Some(invocation));
-                }
-                ('h', _) => return Ok(None),
-                ('v', _) => invocation.verbosity = Verbosity::Verbose,
-                ('c', _) => invocation.cluster = Some(given.value.as_bytes().to_vec()),
-                ('p', _) => invocation.socket = given.value.clone().into(),
-                // The last task wins, as in the C tools.
-                _ => {
-                    if let Some(selected) = T::selected_by(&given)? {
-                        task = Some(selected);
-                        operations.push(given.clone());
-                    }
-                }
-            }
-            read.push(given);
+/// Parses a command line without a subcommand. `args` starts with the program name.
+pub(crate) fn parse(
+    program: &clap::Command,
+    args: Vec<OsString>,
+) -> Result<Invocation, UsageError> {
+    let (options, operands) = parse_with_operands(program, args);
+    let mut given = Vec::new();
+    for option in options {
+        let option = option?;
+        match option.name().as_str() {
+            "-h" => return Ok(Invocation::Usage),
+            "--help" => return Ok(Invocation::Help),
+            "--version" => return Ok(Invocation::Version),
+            _ => given.push(option),
         }
-        let Some(task) = task else {
-            return Ok(None);
-        };
-        check_one_operation(&operations)?;
-        invocation.task = task.completed(&read)?;
-        let is_of_c_tools = read.iter().all(|given| given.long.is_none());
-        match unexpected(&operands, &read) {
-            Some(argument) if !is_of_c_tools => return Err(UsageError::Operand(argument)),
-            ignored => invocation.ignored = ignored,
+    }
+    let value = |name| {
+        let last = given.iter().rfind(|option| option.name() == name);
+        last.map(|option| option.value.clone())
+    };
+    let is_operation = |option: &&Given| !["-v", "-c", "-p", "--json"].contains(&&*option.name());
+    let operations: Vec<&Given> = given.iter().filter(is_operation).collect();
+    // The last operation wins, as in the C tools.
+    let Some(last) = operations.last() else {
+        return Ok(Invocation::Usage);
+    };
+    check_one_operation(&operations)?;
+    let text = |command| {
+        Operation::Text(TextRequest {
+            command,
+            verbosity: value("-v").map_or(Verbosity::Brief, |_| Verbosity::Verbose),
+            cluster: value("-c").map(OsString::into_vec),
+        })
+    };
+    let operation = match (last.name().as_str(), value("--json").is_some()) {
+        ("-s", true) => Operation::StatusAsJson,
+        ("-l", true) => Operation::ListAsJson(value("-c")),
+        (other, true) => return Err(UsageError::NoJson(other.to_owned())),
+        ("-s", false) => text(Command::Status),
+        ("-l", false) => text(Command::List),
+        ("-H", false) => text(Command::Shutdown),
+        ("--prometheus", false) => Operation::Metrics(MetricsOutput::Prometheus),
+        ("--metrics-listen", false) => {
+            let address = loopback(&last.value.to_string_lossy())?;
+            Operation::Metrics(MetricsOutput::Http(address))
         }
-        match (invocation.form, invocation.task.accepts(invocation.form)) {
-            (Form::Json, false) => Err(UsageError::NoJson(T::WITH_JSON)),
-            (Form::Table, false) => Err(UsageError::NoTable(T::WITH_TABLE)),
-            (Form::Text, _) | (_, true) => Ok(Some(invocation)),
-        }
+        (_, false) => Operation::Metrics(MetricsOutput::OpenMetrics),
+    };
+    let is_of_c_tools = given.iter().all(|option| option.long.is_none());
+    match unexpected(&operands, &given) {
+        Some(argument) if !is_of_c_tools => Err(UsageError::Operand(argument)),
+        ignored => Ok(Invocation::Run {
+            operation,
+            socket: value("-p").map(PathBuf::from),
+            ignored,
+        }),
     }
 }
 
@@ -167,21 +119,19 @@ impl<T: Task> Invocation<T> {
 pub fn with_common_options(program: clap::Command) -> clap::Command {
     program
         .next_help_heading("Monitoring")
-        .arg(word(WATCH, "Show events as they happen"))
-        .arg(word(METRICS, "Print metrics in OpenMetrics format"))
+        .arg(word("metrics", "Print metrics in OpenMetrics format"))
         .arg(word(
-            PROMETHEUS,
+            "prometheus",
             "Print metrics for node_exporter and promtool",
         ))
         .arg(valued_word(
-            METRICS_LISTEN,
+            "metrics-listen",
             "address",
             "Serve metrics over HTTP on a loopback address",
         ))
         .next_help_heading("Output")
         .arg(flag("v", "Show more details"))
-        .arg(word(TABLE, "Print a table"))
-        .arg(word(JSON, "Print JSON"))
+        .arg(word("json", "Print JSON"))
         .next_help_heading("Daemon")
         .arg(valued("p", "path", "Path to the daemon's local socket"))
         .arg(flag("H", "Shut the daemon down"))
@@ -189,29 +139,86 @@ pub fn with_common_options(program: clap::Command) -> clap::Command {
         .args(help_options())
 }
 
-/// Rejects two different operations, unless both are letters of the C tools.
-fn check_one_operation(operations: &[Given]) -> Result<(), UsageError> {
-    let Some(long) = operations.iter().find(|option| option.long.is_some()) else {
-        return Ok(());
-    };
-    let operation = |option: &Given| match option.long.as_deref() {
-        Some(PROMETHEUS | METRICS_LISTEN) => format!("--{METRICS}"),
-        _ => option.name(),
-    };
-    match operations
-        .iter()
-        .find(|other| operation(other) != operation(long))
-    {
-        Some(other) => Err(UsageError::TwoOperations(long.name(), other.name())),
+/// Rejects a letter of the C tools beside an option for metrics, so that no mistake stops the
+/// daemon.
+fn check_one_operation(operations: &[&Given]) -> Result<(), UsageError> {
+    let long = operations.iter().find(|option| option.long.is_some());
+    let letter = operations.iter().find(|option| option.long.is_none());
+    match long.zip(letter) {
+        Some((long, letter)) => Err(UsageError::TwoOperations(long.name(), letter.name())),
         None => Ok(()),
     }
 }
 
-pub const WATCH: &str = "watch";
-const HELP: &str = "help";
-const VERSION: &str = "version";
-const JSON: &str = "json";
-const TABLE: &str = "table";
-const METRICS: &str = "metrics";
-const PROMETHEUS: &str = "prometheus";
-const METRICS_LISTEN: &str = "metrics-listen";
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use libqdevice::io::options::program;
+
+    fn invocation(line: &str) -> Result<Invocation, UsageError> {
+        let letters = [flag("s", ""), flag("l", ""), valued("c", "", "")];
+        let program = with_common_options(program("tool", "").args(letters));
+        let words = ["tool"].into_iter().chain(line.split(' '));
+        parse(&program, words.map(OsString::from).collect())
+    }
+
+    #[test]
+    fn last_operation_wins() {
+        let Ok(Invocation::Run {
+            operation: Operation::Text(request),
+            socket,
+            ..
+        }) = invocation("-svlc one -p /other")
+        else {
+            panic!();
+        };
+        assert_eq!(
+            (request.command, request.verbosity),
+            (Command::List, Verbosity::Verbose)
+        );
+        assert_eq!(request.cluster, Some(b"one".to_vec()));
+        assert_eq!(socket, Some("/other".into()));
+    }
+
+    #[test]
+    fn shows_usage_without_operation() {
+        for line in ["-v", "-s -h", "--json"] {
+            assert!(matches!(invocation(line), Ok(Invocation::Usage)), "{line}");
+        }
+    }
+
+    #[test]
+    fn rejects_json_without_json_reply() {
+        assert!(invocation("-l --json").is_ok());
+        for line in ["-H --json", "--prometheus --json"] {
+            assert!(
+                matches!(invocation(line), Err(UsageError::NoJson(_))),
+                "{line}"
+            );
+        }
+    }
+
+    #[test]
+    fn serves_metrics_on_loopback_only() {
+        for (address, is_served) in [
+            ("127.0.0.1:9643", true),
+            ("[::1]:0", true),
+            ("0.0.0.0:9643", false),
+            ("192.0.2.1:1", false),
+            ("localhost", false),
+        ] {
+            let invocation = invocation(&format!("--metrics-listen {address}"));
+            assert_eq!(invocation.is_ok(), is_served, "{address}: {invocation:?}");
+        }
+    }
+
+    #[test]
+    fn only_options_of_c_tools_ignore_words() {
+        assert!(invocation("-l -c my cluster").is_ok());
+        let refused = invocation("-l --json -c my cluster");
+        assert!(
+            matches!(refused, Err(UsageError::Operand(_))),
+            "{refused:?}"
+        );
+    }
+}

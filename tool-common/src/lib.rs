@@ -17,6 +17,7 @@ pub mod metrics_output;
 pub mod problem;
 pub mod program;
 pub mod screen;
+pub mod secret_output;
 pub mod service;
 pub mod shutdown;
 pub mod supervisor;

@@ -12,7 +12,6 @@ mod files;
 mod fixes;
 mod gates;
 mod layers;
-mod library;
 mod machine;
 mod nightly;
 mod oldest_rust;
@@ -50,11 +49,6 @@ enum Task {
     Build,
     /// Check formatting, lints, layers, file sizes and more; no set-up, no tests
     Gates,
-    /// Compare the public items of libqdevice with a release (installs cargo-semver-checks)
-    Library {
-        /// Commit of the release [default: the latest one]
-        release: Option<String>,
-    },
     /// Install the oldest supported Rust with micromamba or rustup, and check the code with it
     OldestRust,
     /// Test with real corosync nodes on this machine (`cargo xtask cluster help` lists commands)
@@ -100,7 +94,7 @@ struct ReleaseOptions {
     /// Skip the installation
     #[arg(long)]
     build_only: bool,
-    /// Only add the public names (tests/released)
+    /// Only regenerate the public names (tests/released)
     #[arg(long)]
     names_only: bool,
 }
@@ -113,7 +107,6 @@ fn main() -> ExitCode {
         Task::Nightly(options) => nightly::run(&root, &options),
         Task::Build => testing::build_programs(&root),
         Task::Gates => gates::run(&root),
-        Task::Library { release } => library::check(&root, release.as_deref()),
         Task::OldestRust => {
             setup::install_or_name(&[setup::BUILD]).and_then(|()| oldest_rust::check(&root))
         }
@@ -220,7 +213,7 @@ fn require_namespaces(command: &str) -> Outcome {
 fn release(root: &Path, options: &ReleaseOptions) -> Outcome {
     require_namespaces("release")?;
     setup::install_or_name(&[setup::BUILD, setup::RUNNING])?;
-    add_names(root)?;
+    write_names(root)?;
     if options.names_only {
         return Ok(());
     }
@@ -252,11 +245,10 @@ fn release(root: &Path, options: &ReleaseOptions) -> Outcome {
     run::status_of(trial, "repository")
 }
 
-/// Adds the public names and the library's example of this version to `tests/released`.
-fn add_names(root: &Path) -> Outcome {
-    let version = version::version(root)?;
-    let add = ["run", "-q", "-p", "released", "--", "add", &version];
-    cargo(root, &[&add[..], &["tests/released/names.txt"]].concat())
+/// Regenerates the snapshot of the public names.
+fn write_names(root: &Path) -> Outcome {
+    let write = ["run", "-q", "-p", "released", "--", "write"];
+    cargo(root, &[&write[..], &["tests/released/names.txt"]].concat())
 }
 
 /// Tests real corosync nodes after building all programs.

@@ -6,7 +6,7 @@
 
 use super::certificate::{basic_constraints, certified_names, issued_by, shown_name};
 use super::names::{AUTHORITY_NICKNAME, SERVER_NAME, Side};
-use super::nss::{Stored, Trust};
+use super::nss::{Crls, Stored, Trust};
 use openssl::x509::{X509, X509Ref};
 
 /// Certificates with which a daemon verifies its peers, and the issuers of its own certificate.
@@ -18,6 +18,7 @@ pub struct Anchors {
     /// Subject of the daemon's own certificate.
     own_subject: Option<String>,
     has_intermediate_anchor: bool,
+    crls: Crls,
 }
 
 /// Role that a certificate of the database may have in the chain of a peer.
@@ -106,6 +107,29 @@ impl Anchors {
         }
         anchors.add_intermediates(intermediates);
         (anchors, source)
+    }
+
+    /// Adds the revocation lists of the database.
+    pub(super) fn with_crls(self, crls: Crls) -> Self {
+        Self { crls, ..self }
+    }
+
+    /// Returns the revocation lists of the database.
+    #[must_use]
+    pub const fn crls(&self) -> &Crls {
+        &self.crls
+    }
+
+    /// Whether a revocation list has the peer's own certificate, which is the first of the `chain`,
+    /// or an intermediate CA. As in NSS, a list cannot revoke a CA that is marked as trusted.
+    #[cfg(feature = "tls")]
+    pub(crate) fn is_in_crl(&self, chain: &[X509]) -> bool {
+        let issuers = chain
+            .iter()
+            .skip(1)
+            .take_while(|issuer| self.standing(issuer) != Some(Standing::TrustedAuthority));
+        let mut checked = chain.first().into_iter().chain(issuers);
+        checked.any(|one| self.crls.contains(one))
     }
 
     /// Returns the standing of a certificate with the trust flag of a CA.

@@ -137,7 +137,7 @@ impl CertError {
             ) if nickname != AUTHORITY_NICKNAME => {
                 Some(renewal_command(Role::Server, side, ""))
             }
-            (Self::NoClientAnchor { .. }, _) => Some("corosync-qnetd-certutil --check".to_owned()),
+            (Self::NoClientAnchor { .. }, _) => Some("corosync-qnetd-tool doctor".to_owned()),
             (Self::NoAnchor { dir }, Side::Server) => Some(new_authority_command(dir)),
             (
                 Self::NoLibrary { .. }

@@ -61,7 +61,7 @@ impl Identity {
         }
         Ok(Self {
             own,
-            anchors,
+            anchors: anchors.with_crls(database.crls()?),
             anchor_source,
         })
     }

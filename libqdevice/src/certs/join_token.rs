@@ -1,6 +1,7 @@
 use super::certificate::fingerprint;
 use super::error::CertError;
 use super::key::random;
+use crate::base::host_text;
 use crate::base::{StoredFault, check_version};
 use openssl::error::ErrorStack;
 use openssl::hash::MessageDigest;
@@ -49,7 +50,7 @@ impl JoinToken {
         })
     }
 
-    /// Finds a token in a text, for example in the whole line that `--token` prints.
+    /// Finds a token in a text, for example in the whole line that `token` prints.
     ///
     /// Ignores case, white space and what mail programs add.
     ///
@@ -253,17 +254,6 @@ fn find_host(text: &str) -> Option<(String, u16)> {
     })
 }
 
-/// Formats `HOST[:PORT]` without the default port.
-#[must_use]
-pub fn host_text(host: &str, port: u16) -> String {
-    match (host.contains(':'), port) {
-        (false, 5403) => host.to_owned(),
-        (false, _) => format!("{host}:{port}"),
-        (true, 5403) => format!("[{host}]"),
-        (true, _) => format!("[{host}]:{port}"),
-    }
-}
-
 fn start_of(authority: &X509Ref) -> Result<[u8; 16], CertError> {
     let mut start = [0; 16];
     start.copy_from_slice(&fingerprint(authority)?.0[..16]);
@@ -365,7 +355,7 @@ mod tests {
                 format!(" {start}\r\n  {end}\n"),
                 format!("{}\n{}", &text[..5], &text[5..]),
                 format!("{line}\n"),
-                format!("{line} --configure"),
+                format!("{line} --renew"),
                 format!("Run this on each node:\n{line}\nIt works until noon."),
                 format!("Hi Anna,\n\n{text}. It works until noon."),
                 format!("> {command}\n> {start}\n> {end}\n"),

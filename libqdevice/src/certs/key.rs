@@ -17,21 +17,24 @@ pub enum KeyKind {
 }
 
 impl Default for KeyKind {
-    /// RSA with 3072 bits.
-    ///
-    /// Strict crypto policies reject the 2048 bits that the C project's shell scripts use.
+    /// P-256, the key of an arbiter or a node. It signs a handshake many times faster than RSA.
     fn default() -> Self {
-        Self::Rsa(3072)
+        Self::P256
     }
 }
 
 impl KeyKind {
+    /// Default key of a CA. A handshake only verifies its signatures, which is faster with RSA.
+    ///
+    /// Strict crypto policies reject the 2048 bits that the C project's shell scripts use.
+    pub const OF_AUTHORITY: Self = Self::Rsa(3072);
+
     /// Values of `--key-type`.
     pub const NAMES: [(&str, Self); 4] = [
-        ("rsa3072", Self::Rsa(3072)),
-        ("rsa2048", Self::Rsa(2048)),
-        ("rsa4096", Self::Rsa(4096)),
         ("p256", Self::P256),
+        ("rsa2048", Self::Rsa(2048)),
+        ("rsa3072", Self::Rsa(3072)),
+        ("rsa4096", Self::Rsa(4096)),
     ];
 
     /// Returns the kind of key with this name in [`NAMES`](Self::NAMES).

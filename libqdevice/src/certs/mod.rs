@@ -15,6 +15,7 @@ mod bundle;
 mod certificate;
 mod deny_list;
 mod error;
+mod filter;
 mod identity;
 mod join_token;
 mod key;
@@ -32,6 +33,7 @@ mod saved_file;
 mod scratch;
 mod twin;
 
+pub use crate::base::host_text;
 #[cfg(feature = "tls")]
 pub(crate) use anchors::Standing;
 pub use anchors::{AnchorSource, Anchors};
@@ -43,16 +45,17 @@ pub use certificate::{
 };
 pub use deny_list::{DenyList, read_deny_list};
 pub use error::{CertError, DenyFault};
+pub use filter::{Filter, fingerprints_in};
 pub use identity::{Credential, Identity};
-pub use join_token::{JoinToken, TokenKey, host_text, parse_address, parse_host};
+pub use join_token::{JoinToken, TokenKey, parse_address, parse_host};
 pub use key::{Key, KeyKind, generate_key, is_strong, kind_of, random};
 pub use locked_dir::{FileOwner, LockedDir, Staging};
 pub use moved::{MOVED_SUFFIX, moved_database};
 pub use names::{
-    AUTHORITY_NAME, AUTHORITY_NICKNAME, CLUSTER_NICKNAME, CertifiedName, NameFault, SERVER_NAME,
-    SERVER_NICKNAME, Side,
+    AUTHORITY_FILE, AUTHORITY_NAME, AUTHORITY_NICKNAME, CLUSTER_NICKNAME, CertifiedName, NameFault,
+    SERVER_NAME, SERVER_NICKNAME, Side,
 };
-pub use nss::{Access, Database, Stored, Trust};
+pub use nss::{Access, Crls, Database, Stored, Trust};
 pub use open_tokens::{JoinResult, OpenToken, OpenTokens, TokenFault};
 pub use profile::Profile;
 pub use renewal::{

@@ -9,6 +9,8 @@ pub const SERVER_NICKNAME: &str = "QNetd Cert";
 /// Nickname of the cluster's certificate in a node's database (setting
 /// `net_nss_client_cert_nickname`).
 pub const CLUSTER_NICKNAME: &str = "Cluster Cert";
+/// File in the server's database directory with the CA's certificate, for the nodes.
+pub const AUTHORITY_FILE: &str = "qnetd-cacert.crt";
 /// Common name of the CA.
 pub const AUTHORITY_NAME: &str = "QNet CA";
 /// Common name of the server. Every node compares it with the name in the server's certificate

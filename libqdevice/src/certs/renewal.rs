@@ -21,12 +21,12 @@ pub enum Role {
 pub fn renewal_command(role: Role, side: Side, cluster: &str) -> String {
     match (role, side) {
         (Role::Cluster, Side::Server) => {
-            format!("corosync-qnetd-certutil --renew -n {}", shell_word(cluster))
+            format!("corosync-qnetd-tool certs renew {}", shell_word(cluster))
         }
-        (Role::Server, Side::Server) => "corosync-qnetd-certutil --renew".to_owned(),
+        (Role::Server, Side::Server) => "corosync-qnetd-tool certs renew".to_owned(),
         (Role::Authority, Side::Server) => new_authority_command(side.default_dir()),
         (Role::Authority, Side::Node) => {
-            "corosync-qnetd-certutil --check (on the arbiter host)".to_owned()
+            "corosync-qnetd-tool doctor (on the arbiter host)".to_owned()
         }
         (Role::Cluster | Role::Server, Side::Node) => {
             let command = renewal_command(role, Side::Server, cluster);
@@ -80,11 +80,11 @@ mod tests {
         let of = |name| renewal_command(Role::Cluster, Side::Node, name);
         assert_eq!(
             of("c-1"),
-            "corosync-qnetd-certutil --renew -n c-1 (on the arbiter host)"
+            "corosync-qnetd-tool certs renew c-1 (on the arbiter host)"
         );
         assert_eq!(
             of("it's; mine"),
-            r"corosync-qnetd-certutil --renew -n 'it'\''s; mine' (on the arbiter host)"
+            r"corosync-qnetd-tool certs renew 'it'\''s; mine' (on the arbiter host)"
         );
         assert_eq!(shell_word(""), "''");
     }

@@ -217,6 +217,10 @@ pub enum Action {
     LeaveVote(LeftVote),
     /// Store the id of this server for [`StartFacts::last_server`](super::StartFacts::last_server).
     RememberServer(u64),
+    /// Store the name of this server with
+    /// [`LastServers::store_verified`](super::LastServers::store_verified), for
+    /// [`Node::with_verified_servers`](super::Node::with_verified_servers).
+    RememberTls,
     /// Store this state durably, then report [`Event::AgreementStored`].
     StoreAgreement(StoredAgreement),
     /// Delete the stored servers and the agreement, because the device was removed from

@@ -1,4 +1,5 @@
-use crate::base::{Level, ServerLoss, TlsSupport, VoteReason};
+use crate::base::{Level, ServerLoss, TlsMismatch, TlsSupport, VoteReason};
+use crate::report::FailureCause;
 use crate::vote::StrategyFault;
 use crate::wire::{DecodeFault, Malformed, MsgType, ReplyErrorCode, SendFault, tls_number};
 
@@ -27,11 +28,14 @@ pub enum Reason {
     #[error("{}", malformed(.0))]
     Malformed(Malformed),
     /// One side requires TLS and the other does not support it.
-    #[error("Incompatible tls configuration (server {} client {})", tls_number(*.server), tls_number(*.client))]
+    #[error("Incompatible tls configuration (server {} client {}){}", tls_number(*.server), tls_number(*.client), mismatch_text(*.server, *.client))]
     IncompatibleTls {
         server: TlsSupport,
         client: TlsSupport,
     },
+    /// The node has `tls: on` and has verified this server before, but the server offers no TLS.
+    #[error("{}", TlsMismatch::Withdrawn)]
+    TlsWithdrawn,
     #[error(
         "Server accepts maximum {server} bytes message but this client minimum is {needed} bytes."
     )]
@@ -210,8 +214,10 @@ impl Reason {
             Self::InitRefused(code) | Self::ServerError(code) => {
                 (after_refusal(*code), Level::Error, ServerLoss::Refused)
             }
-            Self::IncompatibleTls { .. }
-            | Self::RequestsTooShort { .. }
+            Self::IncompatibleTls { .. } | Self::TlsWithdrawn => {
+                (Next::Retry, Level::Error, ServerLoss::Incompatible)
+            }
+            Self::RequestsTooShort { .. }
             | Self::RepliesTooLong { .. }
             | Self::NoNodeList
             | Self::AlgorithmUnknownToServer
@@ -238,6 +244,7 @@ impl Reason {
             Self::Unexpected(_)
             | Self::Malformed(_)
             | Self::IncompatibleTls { .. }
+            | Self::TlsWithdrawn
             | Self::RequestsTooShort { .. }
             | Self::RepliesTooLong { .. }
             | Self::WrongSequence
@@ -265,6 +272,36 @@ impl Reason {
         }
     }
 
+    /// Returns the settings that keep node and server apart, if that is the reason.
+    pub const fn tls_mismatch(&self) -> Option<TlsMismatch> {
+        if let Self::IncompatibleTls { server, client } = *self {
+            TlsMismatch::of(server, client, false)
+        } else if matches!(self, Self::TlsWithdrawn) {
+            Some(TlsMismatch::Withdrawn)
+        } else {
+            None
+        }
+    }
+
+    /// Returns the cause for reports, unless it may be a stopped server or a broken network.
+    pub(super) fn cause(&self) -> Option<FailureCause> {
+        if let Self::LinkLost(LinkFault::TlsFailed(_)) = self {
+            return Some(FailureCause::Tls);
+        }
+        let Self::InitRefused(number) = self else {
+            return self.tls_mismatch().map(FailureCause::from);
+        };
+        match ReplyErrorCode::from_number(*number) {
+            Some(ReplyErrorCode::TieBreakerDiffers) => Some(FailureCause::TieBreakerDiffers),
+            Some(ReplyErrorCode::AlgorithmDiffers) => Some(FailureCause::AlgorithmDiffers),
+            Some(ReplyErrorCode::DuplicateNodeId) => Some(FailureCause::DuplicateNodeId),
+            Some(ReplyErrorCode::CertificateInUse) => Some(FailureCause::CertificateInUse),
+            Some(ReplyErrorCode::ClusterRequiresTls) => Some(FailureCause::ClusterRequiresTls),
+            Some(ReplyErrorCode::OtherAddresses) => Some(FailureCause::OtherAddresses),
+            Some(_) | None => None,
+        }
+    }
+
     /// Returns an explanation if the server's rejection may be temporary, or has a known fix.
     ///
     /// The server rejects a node while it still counts the node's previous connection.
@@ -287,7 +324,6 @@ fn after_refusal(code: u16) -> Next {
         Some(
             ReplyErrorCode::UnsupportedNeededMessage
                 | ReplyErrorCode::UnsupportedNeededOption
-                | ReplyErrorCode::TlsRequired
                 | ReplyErrorCode::UnsupportedDecisionAlgorithm
                 | ReplyErrorCode::InvalidHeartbeatInterval
                 | ReplyErrorCode::InvalidConfigNodeList
@@ -298,6 +334,13 @@ fn after_refusal(code: u16) -> Next {
     } else {
         Next::Retry
     }
+}
+
+/// Returns the explanation that follows the line of the C program.
+fn mismatch_text(server: TlsSupport, client: TlsSupport) -> String {
+    TlsMismatch::of(server, client, false)
+        .map(|mismatch| format!(". {mismatch}"))
+        .unwrap_or_default()
 }
 
 fn malformed(what: &Malformed) -> String {
@@ -398,12 +441,7 @@ mod tests {
 
     #[test]
     fn configuration_errors_are_not_retried() {
-        let no_tls = TlsSupport::Unsupported;
         for reason in [
-            Reason::IncompatibleTls {
-                server: no_tls,
-                client: TlsSupport::Required,
-            },
             Reason::RequestsTooShort {
                 server: 1,
                 needed: 2,
@@ -451,8 +489,14 @@ mod tests {
                 .filter(|code| reason(*code).next() == Next::GiveUp)
                 .collect()
         };
-        assert_eq!(ends(Reason::InitRefused), [1, 2, 3, 12, 13, 18]);
-        assert_eq!(ends(Reason::ServerError), [1, 2, 3, 12, 13, 18]);
+        assert_eq!(ends(Reason::InitRefused), [1, 2, 12, 13, 18]);
+        assert_eq!(ends(Reason::ServerError), [1, 2, 12, 13, 18]);
+    }
+
+    #[test]
+    fn failed_tls_is_a_cause() {
+        let reason = Reason::LinkLost(LinkFault::TlsFailed(String::new()));
+        assert_eq!(reason.cause(), Some(FailureCause::Tls));
     }
 
     #[test]

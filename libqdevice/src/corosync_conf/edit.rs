@@ -243,16 +243,6 @@ impl CorosyncConf {
     }
 }
 
-/// Returns the lines of a new section `device`.
-pub fn device_section(host: &str, port: u16) -> Vec<String> {
-    let mut conf = CorosyncConf::parse(b"quorum {\n  provider: corosync_votequorum\n}\n");
-    // The server has been checked, and nothing else can fail here.
-    let _no_conflicts = conf.add_device(host, port);
-    let text = String::from_utf8_lossy(&conf.bytes()).into_owned();
-    let lines = text.lines().filter_map(|line| line.strip_prefix("  "));
-    lines.skip(1).map(str::to_owned).collect()
-}
-
 /// Treatment of an existing key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Existing {

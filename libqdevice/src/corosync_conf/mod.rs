@@ -13,7 +13,7 @@ mod tests;
 mod votequorum;
 
 pub use device::KeyChange;
-pub use edit::{Refusal, device_section};
+pub use edit::Refusal;
 pub use fault::{ConfFault, Reason};
 pub use reader::{ConfKey, CorosyncConf, ValueType};
 pub use votequorum::{Conflict, EXCLUDED_UNTIL_RESTART, Problem, Remedy};

@@ -111,6 +111,7 @@ impl DeviceEventBuilder {
             | Notice::NotEncrypted
             | Notice::EvenNumberOfServers(_)
             | Notice::Hint(_)
+            | Notice::Excluded(_)
             | Notice::Sleeping(_)
             | Notice::VoteKept(_)
             | Notice::VoteForOldRing { .. }

@@ -7,7 +7,7 @@ use serde::{Serialize, Serializer};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-/// An event as reported by D-Bus, hooks and `--watch`.
+/// An event as reported by D-Bus, hooks and `watch`.
 ///
 /// Names of events and fields never change their meaning. New ones may be added.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize)]

@@ -1,4 +1,4 @@
-//! Events for D-Bus, hooks and `--watch`, built from the notices of client and server.
+//! Events for D-Bus, hooks and `watch`, built from the notices of client and server.
 //!
 //! Client and server do not depend on this module. `notify::Feed` adds sequence numbers and times
 //! to the events.

@@ -1,4 +1,4 @@
-//! Descriptions of events as sentences, for hooks that send mail and for `--watch`.
+//! Descriptions of events as sentences, for hooks that send mail and for `watch`.
 
 use super::{Event, EventKind};
 use crate::base::{NodeNames, Vote, VoteReason};

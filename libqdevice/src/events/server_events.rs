@@ -70,6 +70,9 @@ pub fn server_events(notice: &Notice) -> Vec<Event> {
             rejection(client, cause.key(), &cause.to_string())
         }
         Notice::TlsFailed(client, text) => rejection(client, RejectReason::TlsFailed.word(), text),
+        Notice::TlsDiffers(client, mismatch) => {
+            rejection(client, RejectReason::Refused.word(), &mismatch.to_string())
+        }
         Notice::JoinRefused(client, text) => {
             rejection(client, RejectReason::JoinRefused.word(), text)
         }
@@ -144,6 +147,7 @@ pub fn server_events(notice: &Notice) -> Vec<Event> {
         | Notice::Left { .. }
         | Notice::GoingDown
         | Notice::Tested(_)
+        | Notice::LeftAfterGreeting(..)
         | Notice::Refused(..)
         | Notice::Malformed(..)
         | Notice::Dropped(..)

@@ -91,8 +91,8 @@ pub fn forecast_with_split(
             };
             cluster.quorate(&cluster.after(&State::now(status, quorum, reached, result), failure))
         };
-        let winners: BTreeSet<_> = parts.iter().map(winners).collect();
-        status.heuristics.mode != HeuristicsMode::Off && winners.len() > 1
+        status.heuristics.mode != HeuristicsMode::Off
+            && parts.iter().map(winners).collect::<BTreeSet<_>>().len() > 1
     };
     let members: Vec<NodeId> = now.nodes().collect();
     let mut failures: Vec<SingleFailure> = members
@@ -113,6 +113,10 @@ pub fn forecast_with_split(
     if !quorum.quorate {
         failures.clear();
     }
+    let mut predictions = predict_all(&cluster, &times, &now, failures);
+    for prediction in &mut predictions {
+        prediction.depends_on_heuristics = depends_on_heuristics(&prediction.failure);
+    }
     let unreachable = servers.iter().filter(|server| !server.is_connected());
     Forecast {
         heading,
@@ -123,13 +127,7 @@ pub fn forecast_with_split(
         has_vote: status.cast.vote == Vote::Ack,
         absent: status.absent(),
         unreachable: unreachable.map(|server| server.host.clone()).collect(),
-        predictions: failures
-            .into_iter()
-            .map(|failure| Prediction {
-                depends_on_heuristics: depends_on_heuristics(&failure),
-                ..predict(&cluster, &times, &now, failure)
-            })
-            .collect(),
+        predictions,
         has_proxmox_ha: site.has_proxmox_ha,
         sentences: Vec::new(),
         findings: Vec::new(),
@@ -142,6 +140,37 @@ fn only_others_have_vote(status: &DeviceReport, quorum: &QuorumView) -> bool {
     status.keeps_vote != Some(true)
         && !quorum.has_vote(status.node)
         && status.membership.iter().any(|node| quorum.has_vote(*node))
+}
+
+/// Like [`predict`] for each failure, but simulates the failure of only one of the nodes that
+/// have the same role and the same timeout.
+fn predict_all(
+    cluster: &Cluster,
+    times: &Times,
+    now: &State,
+    failures: Vec<SingleFailure>,
+) -> Vec<Prediction> {
+    let mut by_role = BTreeMap::new();
+    let predict_one = |failure: SingleFailure| {
+        let SingleFailure::Node { node } = failure else {
+            return predict(cluster, times, now, failure);
+        };
+        let (simulated, prediction) = by_role
+            .entry((cluster.role(now, node), times.silent(node)))
+            .or_insert_with(|| (node, predict(cluster, times, now, failure.clone())));
+        // The two nodes change places.
+        let exchange = |nodes: &[NodeId]| {
+            let other = |&one: &NodeId| if one == node { *simulated } else { one };
+            Vec::from_iter(nodes.iter().map(other).collect::<BTreeSet<_>>())
+        };
+        Prediction {
+            failure,
+            go_on: exchange(&prediction.go_on),
+            stop: exchange(&prediction.stop),
+            ..prediction.clone()
+        }
+    };
+    failures.into_iter().map(predict_one).collect()
 }
 
 fn predict(cluster: &Cluster, times: &Times, now: &State, failure: SingleFailure) -> Prediction {

@@ -1,5 +1,6 @@
 use crate::base::{
-    Algorithm, ConfiguredVotes, Heuristics, KeepActivePartition, NodeId, NodeList, RingId, Vote,
+    Algorithm, ConfiguredVotes, Heuristics, KeepActivePartition, NodeId, NodeList, RingId,
+    TieBreaker, Vote,
 };
 use crate::report::{ConfiguredNode, DeviceReport, QuorumView, SingleFailure};
 use crate::vote::{Judge, Member, Members, Simulation};
@@ -22,8 +23,11 @@ pub(super) struct Cluster {
     /// Whether a quorate partition keeps the vote without a server, until its members change. That
     /// needs all nodes, or all but one.
     keeps_vote: bool,
-    /// Number of configured nodes.
-    nodes: usize,
+    /// The node that makes the forecast.
+    own: NodeId,
+    tie_breaker: TieBreaker,
+    /// Configured nodes.
+    nodes: Vec<NodeId>,
     /// With leases, a node tells the server that the vote cannot make it quorate. The server then
     /// prefers another partition.
     has_leases: bool,
@@ -43,6 +47,23 @@ pub(super) struct State {
     elsewhere: (BTreeSet<NodeId>, Simulation),
     /// Nodes that keep their vote without a server.
     kept: BTreeSet<NodeId>,
+}
+
+/// Everything that distinguishes a node from the others in its partition, except its id.
+///
+/// Ids only break ties between partitions. Otherwise nodes with the same role are interchangeable,
+/// which saves simulating every pair of failures.
+#[expect(clippy::struct_excessive_bools, reason = "they are independent")]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Role {
+    votes: Option<u32>,
+    is_configured: bool,
+    is_own: bool,
+    is_tie_breaker: bool,
+    has_device: bool,
+    votes_elsewhere: bool,
+    /// Number of servers that run on the node.
+    servers: usize,
 }
 
 impl State {
@@ -117,6 +138,10 @@ impl State {
         self.parts.iter().any(|part| part.contains(&node))
     }
 
+    pub(super) const fn has_server(&self) -> bool {
+        self.servers > 0
+    }
+
     /// Whether the device of a node is connected to the servers.
     pub(super) fn has_device(&self, node: NodeId) -> bool {
         self.devices.contains(&node)
@@ -165,7 +190,9 @@ impl Cluster {
             quorum: quorum.quorum,
             servers,
             hosting,
-            nodes: status.configured.len(),
+            own: status.node,
+            tie_breaker: status.server.tie_breaker,
+            nodes: status.configured.iter().map(|node| node.id).collect(),
             has_leases: status.link.has_lease != Some(false),
             keeps_vote: status.server.algorithm == Algorithm::Lms
                 && status.keeps_vote.unwrap_or(is_waiting),
@@ -206,7 +233,7 @@ impl Cluster {
             }
             SingleFailure::Server { .. } => {
                 next.servers = state.servers.saturating_sub(1);
-                let absent = self.nodes.saturating_sub(state.nodes().count());
+                let absent = self.nodes.len().saturating_sub(state.nodes().count());
                 if self.keeps_vote && absent <= 1 && !self.has_arbiter(&next) {
                     next.kept = self.voters(state);
                 }
@@ -264,13 +291,43 @@ impl Cluster {
 
     /// Whether a single further failure can stop all nodes.
     pub(super) fn is_fragile(&self, state: &State) -> bool {
-        let nodes = state.nodes().map(|node| SingleFailure::Node { node });
-        let server = (state.servers > 0).then(|| SingleFailure::Server {
+        self.distinct_failures(state)
+            .iter()
+            .any(|failure| self.quorate(&self.after(state, failure)).is_empty())
+    }
+
+    /// Returns the failures of a node or a server that can differ in whether they stop all nodes.
+    pub(super) fn distinct_failures(&self, state: &State) -> Vec<SingleFailure> {
+        let mut groups: BTreeMap<(usize, Role), Vec<NodeId>> = BTreeMap::new();
+        for (index, part) in state.parts.iter().enumerate() {
+            for &node in part {
+                let group = groups.entry((index, self.role(state, node)));
+                group.or_default().push(node);
+            }
+        }
+        let nodes = groups.into_values().flat_map(|mut group| {
+            // The lowest and the highest id can break a tie. One node stands for all between them.
+            if group.len() > 3 {
+                group.drain(1..group.len() - 2);
+            }
+            group.into_iter().map(|node| SingleFailure::Node { node })
+        });
+        let server = state.has_server().then(|| SingleFailure::Server {
             host: String::new(),
         });
-        nodes
-            .chain(server)
-            .any(|failure| self.quorate(&self.after(state, &failure)).is_empty())
+        server.into_iter().chain(nodes).collect()
+    }
+
+    pub(super) fn role(&self, state: &State, node: NodeId) -> Role {
+        Role {
+            votes: self.votes.get(&node).copied(),
+            is_configured: self.nodes.contains(&node),
+            is_own: node == self.own,
+            is_tie_breaker: self.tie_breaker == TieBreaker::Node(node),
+            has_device: state.has_device(node),
+            votes_elsewhere: state.elsewhere.0.contains(&node),
+            servers: self.hosting.iter().filter(|host| **host == node).count(),
+        }
     }
 
     /// Returns the nodes that cast the vote.

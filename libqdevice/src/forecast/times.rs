@@ -3,7 +3,7 @@ use crate::report::{CommandEnd, DeviceReport, HeuristicsMode, HeuristicsRun, Quo
 use std::collections::BTreeSet;
 
 /// Time after a failure that is not known exactly, in milliseconds.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Span {
     shortest: u64,
     pub(super) expected: u64,

@@ -2,13 +2,13 @@
 //!
 //! Contains no voting logic.
 
+pub mod background_file;
 pub mod clock;
 pub mod corosync_conf;
 pub mod detach;
 pub mod disk_work;
 pub mod durable;
 pub mod framed;
-pub mod health_file;
 mod help;
 pub mod ipc_client;
 pub mod ipc_server;
@@ -28,5 +28,6 @@ pub mod watched;
 pub use help::{help, help_hint, help_options, show_help, show_version, version};
 pub use priority::lower_priority;
 pub use sockets::{
-    AcceptBackoff, Backoff, fit_backoff, host_name, is_closed_by_peer, socket_group, tune,
+    AcceptBackoff, Backoff, fit_backoff, host_name, is_closed_by_peer, open_file_advice,
+    socket_group, tune,
 };

@@ -8,6 +8,7 @@ use crate::wire::Message;
 use nix::errno::Errno;
 use nix::sys::socket::setsockopt;
 use rustix::net::sockopt;
+use rustix::process::{Resource, getrlimit};
 use std::os::fd::AsFd;
 use std::sync::LazyLock;
 use std::time::Duration;
@@ -19,6 +20,15 @@ pub fn is_closed_by_peer(error: &io::Error) -> bool {
     matches!(
         error.kind(),
         io::ErrorKind::ConnectionReset | io::ErrorKind::BrokenPipe
+    )
+}
+
+/// Returns the sentences that name this process's limit on open files, and say how to raise it.
+pub fn open_file_advice() -> String {
+    let limit = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
+    format!(
+        "The limit on open files (RLIMIT_NOFILE) is {limit}. Fix: raise LimitNOFILE= with \
+         systemctl edit, or --ulimit nofile= for a container, and restart the daemon"
     )
 }
 
@@ -37,7 +47,10 @@ impl AcceptBackoff {
             detail: Some(kind),
             ..counted("not-accepted")
         };
-        let text = format!("Can't accept {kind} {}", Numbered(error));
+        let mut text = format!("Can't accept {kind} {}", Numbered(error));
+        if error.raw_os_error() == Some(Errno::EMFILE as i32) {
+            text = format!("{text}. {}", open_file_advice());
+        }
         tell_of(Level::Error, &facts, &text);
         self.end = Some(Instant::now() + DELAY);
     }

@@ -77,4 +77,4 @@ fn if_retired(name: &ClusterName) -> String {
 
 /// Fix for nodes that reach the server, but are rejected.
 pub const REJECTION_FIX: &str = "run corosync-qnetd-tool doctor to see why the nodes are rejected. The usual causes are a wrong clock, \
-    and a revoked or expired certificate";
+    a changed tls setting, and a revoked or expired certificate";

@@ -1,4 +1,5 @@
-//! Results of checks: output of `doctor` of the tools and `--check` of the certificate programs.
+//! Results of checks: output of `doctor` of the tools and `--check` of the node's certificate
+//! program.
 
 use super::code::Code;
 use super::fix::{Fix, IntoFix};

@@ -151,7 +151,11 @@ words! {
         DiskFull = "disk-full";
         /// The connection does not use TLS.
         TlsOff = "tls-off";
-        /// The arbiter also accepts nodes without TLS or without a certificate.
+        /// The TLS settings of a node and its arbiter do not work together.
+        TlsDiffers = "tls-differs";
+        /// The arbiter admits only nodes with a certificate under this cluster's name.
+        CertificateRequired = "certificate-required";
+        /// Nodes are connected without TLS, or the arbiter does not ask for certificates.
         TlsOptional = "tls-optional";
         /// The TLS handshake stalls, probably because large packets are lost.
         TlsStalls = "tls-stalls";

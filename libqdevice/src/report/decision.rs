@@ -3,7 +3,7 @@ use crate::base::{Heuristics, NodeId, RingId, Trigger, Vote};
 use crate::vote::Finding;
 use serde::{Deserialize, Serialize};
 
-/// Output of `corosync-qnetd-tool --history --json`: decisions about one cluster.
+/// Output of `corosync-qnetd-tool history --json`: decisions about one cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct History {
     #[serde(flatten)]
@@ -58,7 +58,7 @@ pub struct Told {
     pub ring: RingId,
 }
 
-/// Output of `corosync-qnetd-tool --what-if --json`: decision that a given split would lead to.
+/// Output of `corosync-qnetd-tool what-if --json`: decision that a given split would lead to.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WhatIf {
     #[serde(flatten)]

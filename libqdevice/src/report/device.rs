@@ -349,6 +349,9 @@ pub struct LinkReport {
     /// This server then waits for all nodes.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub replaces_server: bool,
+    /// Whether the vote from an earlier connection has expired before the server has decided.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub vote_expired: bool,
     /// When a restarted server expects to give its vote. It first waits for the votes that it may
     /// have given before.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -428,6 +431,18 @@ words! {
         DuplicateNodeId = "duplicate-node-id";
         /// TLS could not be established.
         Tls = "tls";
+        /// The node has `tls: off`, and the server `-s req`.
+        ArbiterRequiresTls = "arbiter-requires-tls";
+        /// The node has `tls: required`, and the server `-s off`.
+        NodeRequiresTls = "node-requires-tls";
+        /// The node has `tls: on` and has verified this server before, which now has `-s off`.
+        TlsWithdrawn = "tls-withdrawn";
+        /// The node uses no certificate, but a connected node with this cluster name does.
+        CertificateInUse = "certificate-in-use";
+        /// The node uses no certificate, but nodes with this cluster name have required TLS.
+        ClusterRequiresTls = "cluster-requires-tls";
+        /// The node shares no ring address with the known nodes of this cluster name.
+        OtherAddresses = "other-addresses";
         _ => Unknown;
     }
 }

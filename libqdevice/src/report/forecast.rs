@@ -3,7 +3,7 @@ use super::{Heading, Health};
 use crate::base::NodeId;
 use serde::{Deserialize, Serialize};
 
-/// Output of `corosync-qdevice-tool --forecast --json`: every single failure of the cluster as it
+/// Output of `corosync-qdevice-tool forecast --json`: every single failure of the cluster as it
 /// is now, and its effect.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Forecast {

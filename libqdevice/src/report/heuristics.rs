@@ -47,7 +47,7 @@ impl HeuristicsMode {
     }
 }
 
-/// Output of `corosync-qdevice-tool --heuristics --json`: results of the last run of the heuristics
+/// Output of `corosync-qdevice-tool heuristics --json`: results of the last run of the heuristics
 /// commands.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HeuristicsRun {

@@ -43,8 +43,9 @@ pub use hooks::{HookReport, HookRun, HooksReport};
 pub(crate) use judgement::Diagnosis;
 pub(crate) use judgement::RELEASED_VOTE;
 pub use judgement::{
-    BROKEN_LINK_FIX, CANCEL_WAIT, ClusterDiagnosis, RENAME_CLUSTER, apart_fix, check_take_over,
-    cluster_condition, diagnose, judge, node_condition, same_on_all_nodes, without_stale_votes,
+    BROKEN_LINK_FIX, CANCEL_WAIT, ClusterDiagnosis, Exclusion, RENAME_CLUSTER, apart_fix,
+    check_take_over, cluster_condition, diagnose, judge, node_condition, rename_otherwise,
+    same_on_all_nodes, without_stale_votes,
 };
 pub use problem::Problem;
 pub use quorum::{QuorumView, VoterReport};

@@ -2,7 +2,7 @@ use super::{Heading, Moment};
 use crate::base::{NodeId, NodeState};
 use serde::{Deserialize, Serialize};
 
-/// Output of `corosync-qdevice-tool --quorum --json`: data of votequorum, as in
+/// Output of `corosync-qdevice-tool quorum --json`: data of votequorum, as in
 /// corosync-quorumtool.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct QuorumView {

@@ -129,6 +129,15 @@ impl Memory {
         }
     }
 
+    /// Lets a server with any identity load this state.
+    #[must_use]
+    pub fn without_identity(self) -> Self {
+        Self {
+            identity: None,
+            ..self
+        }
+    }
+
     /// Returns the boot id of the machine when the state was saved.
     pub fn boot_id(&self) -> &str {
         &self.boot_id

@@ -8,6 +8,7 @@
 //! | `connections` | how far each client has come in the handshake, and when it was last heard |
 //! | `admission` | who may connect, and what a valid handshake is |
 //! | `clusters`, `cluster` | the sessions and reports of the admitted nodes, their votes, and the relay between them |
+//! | `registry` | which clients may use the name of a cluster, even while its nodes are away |
 //! | `memory` | the format of the file that a clean stop passes on to the next start |
 //! | `diagnostics` | log lines, history and reports. No decision depends on them |
 //!
@@ -26,6 +27,7 @@ mod event;
 mod fixture;
 mod memory;
 mod refusal;
+mod registry;
 mod routing;
 mod settings;
 #[cfg(test)]
@@ -39,6 +41,7 @@ pub use diagnostics::{
 pub use event::{Action, ClientCertificate, Event, PeerId};
 pub use memory::Memory;
 pub use refusal::{Cause, Refusal};
+pub use registry::StoredRegistry;
 pub use settings::QnetdSettings;
 
 pub use crate::report::Protection;
@@ -47,6 +50,7 @@ use crate::base::{ClusterName, Diagnostic, NodeId, Time};
 use crate::vote::Grant;
 use context::Turn;
 use diagnostics::ServerHistory;
+use registry::Registry;
 use routing::Parts;
 
 /// Released name of [`ClientCertificate`].
@@ -187,8 +191,42 @@ impl Server {
 
     /// Sends the identity to the connected nodes of a cluster.
     pub fn send_identity(&self, cluster: &ClusterName, out: &mut Vec<Action>) {
+        let is_anonymous = self.parts.registry.is_anonymous(cluster, &self.config);
         if let Some(cluster) = self.parts.clusters.named(cluster) {
-            cluster.relay().send_identity(&self.config, out);
+            let identity = self.config.identity_for(is_anonymous);
+            out.extend(
+                cluster
+                    .relay()
+                    .identity_messages(identity)
+                    .map(|(peer, message)| Action::Send { peer, message }),
+            );
         }
+    }
+
+    /// Whether all configured nodes of a cluster are connected and in one partition. `None` if no
+    /// node is connected.
+    pub fn is_complete(&self, cluster: &ClusterName) -> Option<bool> {
+        Some(self.parts.clusters.named(cluster)?.is_complete())
+    }
+
+    /// Returns the facts about clusters that must survive a restart, a crash and a reboot.
+    pub fn registry(&self) -> StoredRegistry {
+        self.parts.registry.to_stored()
+    }
+
+    /// Returns whether the [registry](Self::registry) has changed since the last call.
+    pub fn take_registry_changed(&mut self) -> bool {
+        self.parts.registry.take_changed()
+    }
+
+    /// Loads the [registry](Self::registry) of the last process. Call this before the first
+    /// connection.
+    pub fn restore_registry(&mut self, stored: StoredRegistry) {
+        self.parts.registry = Registry::from_stored(stored);
+    }
+
+    /// Frees the name of a cluster that is not connected. Returns whether the cluster was known.
+    pub fn forget(&mut self, cluster: &ClusterName) -> bool {
+        self.parts.registry.forget(cluster)
     }
 }

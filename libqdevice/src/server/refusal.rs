@@ -40,6 +40,24 @@ pub enum Refusal {
     /// Another node of the cluster uses the node id, or the client is already admitted.
     #[error("Received init message contains node id which is duplicate of other node in cluster")]
     DuplicateNodeId,
+    #[error(
+        "The client has no certificate, but a node with a certificate for this cluster is connected"
+    )]
+    CertificateInUse,
+    #[error(
+        "The client has no certificate, but the nodes of this cluster have reported tls: required. If they have given up \
+         TLS, run corosync-qnetd-tool forget CLUSTER"
+    )]
+    ClusterRequiresTls,
+    #[error(
+        "The client shares no ring address with the connected nodes of this cluster, so it may be a copy of that cluster"
+    )]
+    OtherAddresses,
+    #[error(
+        "The client shares no ring address with the nodes that last used this cluster name, so it must wait in case they \
+         return"
+    )]
+    KnownAddressesFirst,
     #[error("{}", rejection_text(*.0))]
     ReportFault(ReportFault),
 }
@@ -60,6 +78,9 @@ impl Refusal {
             Self::TieBreakerDiffers => ReplyErrorCode::TieBreakerDiffers,
             Self::AlgorithmDiffers => ReplyErrorCode::AlgorithmDiffers,
             Self::DuplicateNodeId => ReplyErrorCode::DuplicateNodeId,
+            Self::CertificateInUse => ReplyErrorCode::CertificateInUse,
+            Self::ClusterRequiresTls => ReplyErrorCode::ClusterRequiresTls,
+            Self::OtherAddresses | Self::KnownAddressesFirst => ReplyErrorCode::OtherAddresses,
             Self::TooManyNodes
             | Self::ReportFault(ReportFault::EmptyConfig | ReportFault::ConfigWithoutSender) => {
                 ReplyErrorCode::InvalidConfigNodeList
@@ -103,6 +124,10 @@ pub enum Cause {
     },
     #[error("An administrator requested the disconnect")]
     Asked,
+    /// The client must not use the name of its cluster. It gets no error reply, because a C node
+    /// would exit.
+    #[error("{0}")]
+    Excluded(Refusal),
 }
 
 impl Cause {
@@ -117,6 +142,7 @@ impl Cause {
             Self::Revoked => RejectReason::Revoked.word(),
             Self::OtherProtocol { .. } => RejectReason::OtherProtocol.word(),
             Self::Asked => DisconnectReason::Asked.word(),
+            Self::Excluded(_) => RejectReason::Refused.word(),
         }
     }
 
@@ -130,7 +156,8 @@ impl Cause {
             Self::NoTls
             | Self::NoCertificate
             | Self::WrongCertificate
-            | Self::OtherProtocol { .. } => DisconnectReason::Refused,
+            | Self::OtherProtocol { .. }
+            | Self::Excluded(_) => DisconnectReason::Refused,
         }
     }
 
@@ -138,9 +165,11 @@ impl Cause {
     pub const fn is_auth_failure(self) -> bool {
         match self {
             Self::NoTls | Self::NoCertificate | Self::WrongCertificate | Self::Revoked => true,
-            Self::Silent(_) | Self::SendFailed(_) | Self::OtherProtocol { .. } | Self::Asked => {
-                false
-            }
+            Self::Silent(_)
+            | Self::SendFailed(_)
+            | Self::OtherProtocol { .. }
+            | Self::Asked
+            | Self::Excluded(_) => false,
         }
     }
 }

@@ -1,15 +1,15 @@
 use super::context::{context, store_of};
-use super::fault::TlsFault;
+use super::fault::{TlsFault, of_client};
 use super::lifetime::Lifetime;
-use super::peer_check::{Dates, PeerCheck, is_misdated};
+use super::peer_check::{Dates, PeerCheck, Refused, Why, is_misdated, owned};
+use super::revocations::{Chain, Revocations};
 use super::transport::{Encrypted, PrefixedStream, Transport};
 use crate::base::Fingerprint;
 use crate::certs::{
     Anchors, CertError, Credential, DenyList, Role, Side, certified_names, fingerprint,
-    twin_fingerprint_below,
 };
-use openssl::ssl::{Ssl, SslContext, SslMethod, SslVerifyMode};
-use openssl::x509::X509Ref;
+use openssl::ssl::{Ssl, SslContext, SslVerifyMode};
+use std::collections::BTreeSet;
 use std::pin::Pin;
 use std::sync::Arc;
 use tokio_openssl::SslStream;
@@ -20,7 +20,7 @@ pub struct Acceptor {
     context: SslContext,
     anchors: Arc<Anchors>,
     ask: ClientCertificate,
-    denied: Arc<DenyList>,
+    revocations: Revocations,
 }
 
 /// Whether clients need a certificate.
@@ -44,30 +44,45 @@ pub struct Shown {
 impl Acceptor {
     /// Creates an acceptor that shows clients the certificate `own`.
     ///
-    /// It accepts certificates signed by `anchors`, except those in `denied`.
+    /// It accepts certificates signed by `anchors`, except those in `denied` or in a revocation
+    /// list of the database.
     pub fn new(
         own: &Credential,
         anchors: &Anchors,
         denied: DenyList,
         ask: ClientCertificate,
     ) -> Result<Self, CertError> {
-        let mut context = context(SslMethod::tls_server(), Some(own), anchors)?;
+        let mut context = context(Side::Server, Some(own), anchors)?;
         let doing = CertError::openssl("configuring TLS");
         context.set_num_tickets(0).map_err(&doing)?;
         // Without a context id, OpenSSL would reject clients that offer an old session instead of
         // starting a new one.
         context.set_session_id_context(b"qnetd").map_err(&doing)?;
+        let anchors = Arc::new(anchors.clone());
         Ok(Self {
             context: context.build(),
-            anchors: Arc::new(anchors.clone()),
+            revocations: Revocations::new(denied, Arc::clone(&anchors)),
+            anchors,
             ask,
-            denied: Arc::new(denied),
         })
     }
 
-    /// Replaces the list of rejected certificates.
+    /// Replaces the list of rejected certificates, also in the clones of this acceptor.
     pub fn deny(&mut self, denied: DenyList) {
-        self.denied = Arc::new(denied);
+        self.revocations.deny(denied);
+    }
+
+    /// Takes over the connections of the acceptor that this one replaces. From now on, the
+    /// revocations of this acceptor also apply to handshakes that the `earlier` one has begun.
+    pub fn succeed(&mut self, earlier: &Self) {
+        earlier.revocations.update(&self.revocations);
+        self.revocations = earlier.revocations.clone();
+    }
+
+    /// Returns the fingerprints of the revoked certificates that open connections use, in the form
+    /// that the clients have sent.
+    pub fn revoked_in_use(&self) -> Result<BTreeSet<Fingerprint>, CertError> {
+        self.revocations.in_use()
     }
 
     /// Performs the handshake. `start` contains the bytes already read from the connection.
@@ -95,11 +110,11 @@ impl Acceptor {
                     ssl.set_verify_cert_store(store).map_err(internal)?;
                 }
                 let check = check.clone();
-                let denied = Arc::clone(&self.denied);
+                let revocations = self.revocations.clone();
                 let mode = SslVerifyMode::PEER | SslVerifyMode::FAIL_IF_NO_PEER_CERT;
                 ssl.set_verify_callback(mode, move |passed, store| {
-                    check.on_check(passed, store, Dates::Required, |leaf, issuer| {
-                        is_denied(leaf, issuer, &denied)
+                    check.on_check(passed, store, Dates::Required, |chain| {
+                        revocations.is_revoked(chain)
                     })
                 });
             }
@@ -116,20 +131,15 @@ impl Acceptor {
             }),
             (ClientCertificate::Required, None) | (ClientCertificate::NotAsked, _) => None,
         };
-        let encrypted = Encrypted::new(stream, Side::Server);
+        let chain: Arc<Chain> = owned(stream.ssl().verified_chain()).into();
+        // Tracking comes first, so that either this check or the reload sees a new revocation.
+        self.revocations.track(&chain);
+        if self.revocations.is_revoked(&chain) {
+            let own = chain.first().map(AsRef::as_ref);
+            return Err(of_client(&Refused::new(Why::Revoked, own)));
+        }
+        let mut encrypted = Encrypted::new(stream, Side::Server);
+        encrypted.keep(chain);
         Ok((Transport::Tls(Box::new(encrypted)), shown))
     }
-}
-
-/// Whether a certificate is on the deny list, in either form of its signature.
-///
-/// A certificate whose fingerprints cannot be computed counts as denied.
-fn is_denied(leaf: &X509Ref, issuer: Option<&X509Ref>, denied: &DenyList) -> bool {
-    let is_listed = || -> Result<bool, CertError> {
-        // Without an issuer, the database trusts exactly this form.
-        let twin = issuer.map_or(Ok(None), |issuer| twin_fingerprint_below(leaf, issuer))?;
-        Ok(denied.contains(&fingerprint(leaf)?)
-            || twin.is_some_and(|twin| denied.contains_with_twin(&twin)))
-    };
-    is_listed().unwrap_or(true)
 }

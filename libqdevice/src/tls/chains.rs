@@ -392,6 +392,21 @@ async fn rsa_signature_must_be_as_long_as_the_key() {
     }
 }
 
+/// A handshake that began before a reload still uses the earlier acceptor.
+#[tokio::test]
+async fn revocation_applies_to_replaced_acceptor() {
+    let root = authority("root").self_signed();
+    let node = plain("c").below(&root);
+    let twin = twin_of(&node, Nid::X9_62_PRIME256V1);
+    let [earlier, mut later] = [(); 2].map(|()| Arbiter::new(&[(&root, Trust::Anchor)]));
+    later.deny(&node, "lost");
+    assert_says(&earlier.judge(&twin, &[]).await, ADMITTED);
+    later.acceptor.succeed(&earlier.acceptor);
+    assert_says(&earlier.judge(&twin, &[]).await, REVOKED);
+    // The first connection has ended.
+    assert_eq!(later.acceptor.revoked_in_use().unwrap().len(), 0);
+}
+
 /// Earlier releases advised to undo a revocation by deleting only the first of its two lines.
 #[tokio::test]
 async fn leftover_twin_line_revokes_only_the_twin() {

@@ -3,7 +3,7 @@ use super::fault::TlsFault;
 use super::peer_check::{Dates, PeerCheck, Why};
 use super::transport::{Encrypted, PrefixedStream, Transport};
 use crate::certs::{Anchors, CertError, Credential, Side, certified_names};
-use openssl::ssl::{Ssl, SslContext, SslMethod, SslVerifyMode};
+use openssl::ssl::{Ssl, SslContext, SslVerifyMode};
 use std::pin::Pin;
 use std::sync::Arc;
 use tokio_openssl::SslStream;
@@ -39,7 +39,7 @@ impl Connector {
         anchors: &Anchors,
         server_name: &str,
     ) -> Result<Self, CertError> {
-        let context = context(SslMethod::tls_client(), own, anchors)?.build();
+        let context = context(Side::Node, own, anchors)?.build();
         Ok(Self {
             context,
             anchors: Arc::new(anchors.clone()),
@@ -77,8 +77,11 @@ impl Connector {
         let _ = ssl.set_hostname(&self.server_name);
         let check = PeerCheck::new(Arc::clone(&self.anchors));
         let judge = check.clone();
+        let anchors = Arc::clone(&self.anchors);
         ssl.set_verify_callback(SslVerifyMode::PEER, move |passed, store| {
-            judge.on_check(passed, store, Dates::Ignored, |_, _| false)
+            judge.on_check(passed, store, Dates::Ignored, |chain| {
+                anchors.is_in_crl(chain)
+            })
         });
         let mut stream = SslStream::new(ssl, stream).map_err(internal)?;
         Pin::new(&mut stream).connect().await.map_err(|error| {

@@ -1,4 +1,4 @@
-use crate::certs::{Anchors, CertError, Credential, issued_by};
+use crate::certs::{Anchors, CertError, Credential, Side, issued_by};
 use openssl::error::ErrorStack;
 use openssl::ssl::{
     SslContextBuilder, SslMethod, SslMode, SslOptions, SslSessionCacheMode, SslVersion,
@@ -11,10 +11,14 @@ use openssl::x509::verify::X509VerifyFlags;
 /// The system selects versions and ciphers (`openssl.cnf`, crypto policies). Versions before TLS
 /// 1.2 are always disabled, as in the C programs.
 pub(super) fn context(
-    method: SslMethod,
+    side: Side,
     own: Option<&Credential>,
     anchors: &Anchors,
 ) -> Result<SslContextBuilder, CertError> {
+    let method = match side {
+        Side::Server => SslMethod::tls_server(),
+        Side::Node => SslMethod::tls_client(),
+    };
     let mut context =
         SslContextBuilder::new(method).map_err(CertError::openssl("starting OpenSSL"))?;
     set_behaviour(&mut context).map_err(CertError::openssl("configuring TLS"))?;
@@ -24,7 +28,7 @@ pub(super) fn context(
         context
             .set_certificate(&own.certificate)
             .and_then(|()| context.set_private_key(&own.key))
-            .and_then(|()| send_intermediates(&mut context, anchors))
+            .and_then(|()| send_issuers(&mut context, anchors, side))
             .map_err(CertError::openssl(UNUSABLE))?;
     }
     Ok(context)
@@ -39,7 +43,9 @@ fn set_behaviour(context: &mut SslContextBuilder) -> Result<(), ErrorStack> {
         SslMode::AUTO_RETRY
             | SslMode::ACCEPT_MOVING_WRITE_BUFFER
             | SslMode::ENABLE_PARTIAL_WRITE
-            | SslMode::RELEASE_BUFFERS,
+            | SslMode::RELEASE_BUFFERS
+            // OpenSSL would build and verify our own chain again in every handshake.
+            | SslMode::NO_AUTO_CHAIN,
     );
     // Reads a whole record with one system call instead of two.
     context.set_read_ahead(true);
@@ -68,13 +74,21 @@ pub(super) fn store_of(anchors: &Anchors) -> Result<X509Store, ErrorStack> {
 }
 
 /// Sends the intermediate CAs along with our certificate, because the peer may only have the root.
-fn send_intermediates(
+///
+/// A server always sends its direct issuer, because a node identifies the server by that CA even if
+/// it only trusts the server's own certificate. A node sends no root, because decoding one takes a
+/// fifth of the server's time for the handshake.
+fn send_issuers(
     context: &mut SslContextBuilder,
     anchors: &Anchors,
+    side: Side,
 ) -> Result<(), ErrorStack> {
-    for issuer in anchors.own_issuers() {
+    for (index, issuer) in anchors.own_issuers().iter().enumerate() {
         let certificate = &issuer.certificate;
-        if !issued_by(certificate, certificate) {
+        let identifies_server = side == Side::Server
+            && index == 0
+            && anchors.iter().any(|trusted| trusted == certificate);
+        if identifies_server || !issued_by(certificate, certificate) {
             context.add_extra_chain_cert(certificate.clone())?;
         }
     }

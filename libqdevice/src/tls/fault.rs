@@ -213,7 +213,7 @@ fn explain_alert(alert: c_int, side: Side, reason: &str) -> TlsFault {
     }
 }
 
-fn of_client(refused: &Refused) -> TlsFault {
+pub(super) fn of_client(refused: &Refused) -> TlsFault {
     let (name, [begin, end]) = (&refused.name, &refused.lifetime);
     let client = format!("the client's certificate ({name})");
     let clock = || {

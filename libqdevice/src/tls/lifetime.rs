@@ -149,14 +149,14 @@ mod tests {
         assert_eq!(
             remark("20691202000001Z").as_deref(),
             Some(
-                "The certificate CN=QNet CA expires in 29 days, on Jan  1 00:00:00 2070 GMT. Renew it: corosync-qnetd-certutil \
-                 --check (on the arbiter host)"
+                "The certificate CN=QNet CA expires in 29 days, on Jan  1 00:00:00 2070 GMT. Renew it: corosync-qnetd-tool \
+                 doctor (on the arbiter host)"
             )
         );
         assert_eq!(
             remark("20700101000001Z").as_deref(),
             Some(
-                "The certificate CN=QNet CA expired on Jan  1 00:00:00 2070 GMT. Renew it: corosync-qnetd-certutil --check (on \
+                "The certificate CN=QNet CA expired on Jan  1 00:00:00 2070 GMT. Renew it: corosync-qnetd-tool doctor (on \
                  the arbiter host)"
             )
         );

@@ -17,6 +17,7 @@ mod follow;
 mod handshakes;
 mod lifetime;
 mod peer_check;
+mod revocations;
 mod transport;
 mod watch;
 

@@ -1,6 +1,7 @@
 use crate::certs::{Anchors, Standing, has_irregular_signature};
 use openssl::asn1::Asn1Time;
-use openssl::x509::{X509Ref, X509StoreContextRef, X509VerifyResult};
+use openssl::stack::StackRef;
+use openssl::x509::{X509, X509Ref, X509StoreContextRef, X509VerifyResult};
 use std::ffi::c_int;
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -33,7 +34,7 @@ pub(super) enum Why {
     /// Not valid yet.
     Early,
     Expired,
-    /// On the deny list.
+    /// On the deny list, or in a revocation list of the database.
     Revoked,
     /// Not signed by a trusted CA.
     Unknown,
@@ -65,13 +66,13 @@ impl PeerCheck {
     /// Handles the result of one certificate check by OpenSSL. Returns false to end the handshake.
     ///
     /// `passed` is the first argument of OpenSSL's callback. `is_revoked` is called with the
-    /// peer's own certificate and its issuer, if that certificate has passed the check.
+    /// peer's chain, if the peer's own certificate has passed the check.
     pub(super) fn on_check(
         &self,
         passed: bool,
         store: &mut X509StoreContextRef,
         dates: Dates,
-        is_revoked: impl FnOnce(&X509Ref, Option<&X509Ref>) -> bool,
+        is_revoked: impl FnOnce(&[X509]) -> bool,
     ) -> bool {
         let certificate = store.current_cert();
         let Some(why) = self.fault(passed, store, is_revoked) else {
@@ -106,7 +107,7 @@ impl PeerCheck {
         &self,
         passed: bool,
         store: &X509StoreContextRef,
-        is_revoked: impl FnOnce(&X509Ref, Option<&X509Ref>) -> bool,
+        is_revoked: impl FnOnce(&[X509]) -> bool,
     ) -> Option<Why> {
         let standing_of = |one: Option<&X509Ref>| self.anchors.standing(one?);
         let certificate = store.current_cert();
@@ -135,7 +136,7 @@ impl PeerCheck {
             if issuer.is_some_and(|issuer| has_irregular_signature(own, issuer)) {
                 Some(Why::Other("its signature has the wrong length"))
             } else {
-                is_revoked(own, issuer).then_some(Why::Revoked)
+                is_revoked(&owned(store.chain())).then_some(Why::Revoked)
             }
         } else if is_issuer
             && standing == Some(Standing::TrustedAuthority)
@@ -164,7 +165,7 @@ impl PeerCheck {
 }
 
 impl Refused {
-    fn new(why: Why, certificate: Option<&X509Ref>) -> Self {
+    pub(super) fn new(why: Why, certificate: Option<&X509Ref>) -> Self {
         let text = |part: fn(&X509Ref) -> String| certificate.map(part).unwrap_or_default();
         Self {
             why,
@@ -210,6 +211,11 @@ const ABOUT_EXTENSIONS: [c_int; 4] = [
     UNKNOWN_CRITICAL_EXTENSION,
     INVALID_CA,
 ];
+
+/// Returns the certificates of a chain, beginning with the peer's own.
+pub(super) fn owned(chain: Option<&StackRef<X509>>) -> Vec<X509> {
+    chain.into_iter().flatten().map(ToOwned::to_owned).collect()
+}
 
 /// Returns the subject of a certificate, for messages.
 pub(super) fn shown_name(certificate: &X509Ref) -> String {

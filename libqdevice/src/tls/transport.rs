@@ -1,8 +1,10 @@
 use super::fault::{TlsFault, explained};
+use super::revocations::Chain;
 use crate::certs::{Side, key_number};
 use std::io;
 use std::os::fd::{AsFd, BorrowedFd};
 use std::pin::Pin;
+use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
@@ -25,6 +27,8 @@ pub struct Encrypted {
     stream: SslStream<PrefixedStream>,
     /// Whether this process is the server or runs on a node.
     side: Side,
+    /// Certificates of a client. The server checks them against new revocations while they exist.
+    chain: Option<Arc<Chain>>,
 }
 
 impl Transport {
@@ -58,7 +62,16 @@ impl AsFd for Transport {
 
 impl Encrypted {
     pub(super) fn new(stream: SslStream<PrefixedStream>, side: Side) -> Self {
-        Self { stream, side }
+        Self {
+            stream,
+            side,
+            chain: None,
+        }
+    }
+
+    /// Keeps the certificates of a client until the connection ends.
+    pub(super) fn keep(&mut self, chain: Arc<Chain>) {
+        self.chain = Some(chain);
     }
 
     fn explain(&self, error: io::Error) -> io::Error {

@@ -3,7 +3,7 @@ use super::lms::{LastMan, Scope};
 use super::merge::ExpectedMerge;
 use super::verdict::{ReportFault, Verdict};
 use super::{Member, Round, Votes, test_algorithm};
-use crate::base::{Algorithm, NodeId, TieBreaker, Time, Trigger, Vote};
+use crate::base::{Algorithm, NodeId, Quorate, TieBreaker, Time, Trigger, Vote};
 use std::collections::BTreeSet;
 
 /// Server half of a decision algorithm, for one cluster. It is policy: it asks the guard for every
@@ -60,8 +60,27 @@ impl Judge {
         };
         if has_kept_vote(access) {
             verdict.reply = Vote::Ack;
+        } else if trigger == Trigger::Quorum
+            && verdict.reply == Vote::NoChange
+            && self.may_have_restored_vote(access)
+        {
+            verdict.reply = Vote::Nack;
         }
         Ok(verdict)
+    }
+
+    /// Whether the node that reports is a C node that is quorate although its last vote was a NACK.
+    ///
+    /// corosync may have restored its withdrawn vote. Another NACK makes the node poll at once,
+    /// instead of up to 5 s later. Nodes with leases poll after every quorum notification anyway.
+    fn may_have_restored_vote(&self, access: &Access<'_>) -> bool {
+        let (guard, view) = (access.guard(), access.view());
+        let node = view.subject();
+        view.member(node)
+            .is_some_and(|member| member.quorate == Some(Quorate::Yes))
+            && guard.expiry(node).is_some_and(|expiry| !expiry.is_leased())
+            && guard.holder(node).is_none()
+            && self.votes.round.last_vote(guard, node) == Some(Vote::Nack)
     }
 
     fn apply_rules(

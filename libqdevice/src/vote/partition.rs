@@ -94,12 +94,17 @@ pub fn partitions(view: View<'_>) -> Option<Vec<Partition<'_>>> {
         if !member.membership.contains(id) || placed.contains(&id) {
             continue;
         }
+        let ids = member.membership.ids();
+        let mates = ids
+            .iter()
+            .filter_map(|&mate| Some((mate, view.member(mate)?)));
+        // Until the last node has reported a new ring, this saves comparing all the node lists.
+        if mates.clone().any(|(_, other)| other.ring != member.ring) {
+            return None;
+        }
         let mut connected = Vec::new();
-        for &mate in member.membership.ids() {
-            let Some(other) = view.member(mate) else {
-                continue;
-            };
-            if other.ring != member.ring || other.membership.ids() != member.membership.ids() {
+        for (mate, other) in mates {
+            if other.membership.ids() != ids {
                 return None;
             }
             placed.insert(mate);
@@ -107,7 +112,7 @@ pub fn partitions(view: View<'_>) -> Option<Vec<Partition<'_>>> {
         }
         found.push(Partition {
             ring: member.ring,
-            ids: member.membership.ids(),
+            ids,
             connected,
         });
     }

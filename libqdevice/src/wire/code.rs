@@ -120,10 +120,22 @@ numbered! {
         InvalidConfigNodeList = 18, "invalid-config-node-list";
         /// The membership list is empty or lacks the sender.
         InvalidMembershipNodeList = 19, "invalid-membership-node-list";
+        /// The client has no certificate, but a connected node of its cluster has one. The C
+        /// programs know neither this code nor the following ones.
+        CertificateInUse = 0x8000, "certificate-in-use";
+        /// The client has no certificate, and the nodes of its cluster have required TLS.
+        ClusterRequiresTls = 0x8001, "cluster-requires-tls";
+        /// The client shares no ring address with the nodes that use the name of its cluster.
+        OtherAddresses = 0x8002, "other-addresses";
     }
 }
 
 impl ReplyErrorCode {
+    /// Whether the C programs know this code.
+    pub const fn is_upstream(self) -> bool {
+        self.number() < 0x8000
+    }
+
     /// Returns the word for this reason in the journal and in JSON.
     pub const fn word(self) -> &'static str {
         self.text()

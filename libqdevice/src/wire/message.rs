@@ -12,7 +12,7 @@ use super::option::{Body, Field, OptType};
 use super::tlv::{TooLong, Writer};
 use crate::base::{
     AboutNode, Algorithm, ClusterName, Heuristics, KeepActivePartition, Millis, NodeId, NodeList,
-    NodeNames, Quorate, RingId, TieBreaker, TlsSupport, Vote,
+    NodeNames, NodeProfile, Quorate, RingId, TieBreaker, TlsSupport, Vote,
 };
 
 /// Declares the messages: content, number and name.
@@ -201,6 +201,10 @@ content! {
         pub seq: Option<u32> = MsgSeqNumber,
         /// Cluster of the client; required.
         pub cluster: Option<ClusterName> = ClusterName,
+        /// TLS setting of a node, so that the server can log a mismatch. Trial connections omit it.
+        pub tls: Option<TlsSupport> = NodeTls,
+        /// Whether the node has ever verified this server.
+        pub has_verified: bool = HasVerified,
     }
 }
 
@@ -242,6 +246,8 @@ content! {
         pub lease: Option<LeaseUpdate> = Lease,
         /// Names of the nodes in the client's configuration. Other servers ignore them.
         pub node_names: NodeNames = NodeName,
+        /// Only a client that sends a profile gets the error codes from 0x8000.
+        pub profile: Option<NodeProfile> = NodeTls,
     }
 }
 
@@ -391,6 +397,9 @@ content! {
         /// Text. If the server sends a node without a text, the node does not support this message.
         /// An empty text means that the node has disconnected.
         pub text: Option<Vec<u8>> = Text,
+        /// Profile that a reload of corosync.conf has changed. Only from clients, and not passed
+        /// on.
+        pub profile: Option<NodeProfile> = NodeTls,
     }
 }
 
@@ -400,6 +409,7 @@ impl PreInit {
         Self {
             seq: Some(seq),
             cluster: Some(cluster.into()),
+            ..Self::default()
         }
     }
 }

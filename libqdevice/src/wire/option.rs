@@ -4,7 +4,8 @@ use super::code::{NodeListKind, Numbered, numbered};
 use super::tlv::{Writer, split_option};
 use crate::base::{
     AboutNode, ClusterName, Heuristics, KeepActivePartition, Millis, NodeId, NodeInfo, NodeList,
-    NodeName, NodeNames, NodeState, Quorate, RingId, TieBreaker, TlsSupport, Vote,
+    NodeName, NodeNames, NodeProfile, NodeState, Quorate, RingAddresses, RingId, TieBreaker,
+    TlsSupport, Vote,
 };
 
 /// Declares the options, each with the type of its value.
@@ -61,11 +62,16 @@ options! {
     NodeName = 0x8005: (NodeId, NodeName);
     RingTime = 0x8006: Millis;
     Delay = 0x8007: Millis;
+    NodeTls = 0x8008: TlsSupport;
+    HasVerified = 0x8009: ();
+    RingAddresses = 0x800a: RingAddresses;
+    Version = 0x800b: NodeName;
 }
 
 impl OptType {
     /// Returns the options that a program lists as supported. Those that come with
-    /// [`MsgType::Relay`](super::MsgType::Relay) or with leases, and names, are not listed.
+    /// [`MsgType::Relay`](super::MsgType::Relay) or with leases, names and profiles are not
+    /// listed.
     pub fn offered() -> impl Iterator<Item = Self> {
         Self::upstream().chain([Self::Lease, Self::ServerId])
     }
@@ -195,6 +201,10 @@ impl<'a> Body<'a> {
         Some(Value { opt, bytes })
     }
 
+    fn decode<T: OptionValue>(&self, opt: OptType) -> Option<T> {
+        T::decode(self.get(opt)?).ok()
+    }
+
     /// Returns the valid values of an option that may be repeated.
     fn all<T: OptionValue>(&self, opt: OptType) -> impl Iterator<Item = T> {
         // Most messages lack the option, and their body need not be read again.
@@ -224,7 +234,7 @@ pub(super) trait OptionValue: Sized {
 
 impl<T: OptionValue> Field for Option<T> {
     fn read(opt: OptType, body: &Body<'_>) -> Self {
-        T::decode(body.get(opt)?).ok()
+        body.decode(opt)
     }
 
     fn write(&self, opt: OptType, writer: &mut Writer) {
@@ -258,6 +268,25 @@ impl Field for AboutNode {
     fn write(&self, _: OptType, writer: &mut Writer) {
         let version = &self.configuration_version;
         version.write(OptType::ConfigVersion, writer);
+    }
+}
+
+/// Every statement has an option of its own.
+impl Field for Option<NodeProfile> {
+    fn read(_: OptType, body: &Body<'_>) -> Self {
+        Some(NodeProfile {
+            tls: body.decode(OptType::NodeTls)?,
+            addresses: body.decode(OptType::RingAddresses)?,
+            version: body.decode(OptType::Version)?,
+        })
+    }
+
+    fn write(&self, _: OptType, writer: &mut Writer) {
+        if let Some(profile) = self {
+            profile.tls.encode(OptType::NodeTls, writer);
+            profile.addresses.encode(OptType::RingAddresses, writer);
+            profile.version.encode(OptType::Version, writer);
+        }
     }
 }
 

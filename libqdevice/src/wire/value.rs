@@ -4,7 +4,8 @@ use super::code::Numbered;
 use super::option::{DecodeFault, Field, OptType, OptionValue, Reader, Value};
 use super::tlv::Writer;
 use crate::base::{
-    ClusterName, Heuristics, Millis, NodeId, NodeInfo, NodeName, NodeState, RingId, TieBreaker,
+    ClusterName, Heuristics, Millis, NodeId, NodeInfo, NodeName, NodeState, RingAddresses, RingId,
+    TieBreaker,
 };
 
 impl OptionValue for () {
@@ -206,5 +207,25 @@ impl OptionValue for (NodeId, NodeName) {
             opt.number(),
             &[&node.0.to_be_bytes(), name.as_str().as_bytes()],
         );
+    }
+}
+
+impl OptionValue for NodeName {
+    fn decode(value: Value<'_>) -> Result<Self, DecodeFault> {
+        Ok(Self::new(value.bytes))
+    }
+
+    fn encode(&self, opt: OptType, writer: &mut Writer) {
+        writer.option(opt.number(), &[self.as_str().as_bytes()]);
+    }
+}
+
+impl OptionValue for RingAddresses {
+    fn decode(value: Value<'_>) -> Result<Self, DecodeFault> {
+        Ok(String::from_utf8_lossy(value.bytes).into_owned().into())
+    }
+
+    fn encode(&self, opt: OptType, writer: &mut Writer) {
+        writer.option(opt.number(), &[self.as_str().as_bytes()]);
     }
 }

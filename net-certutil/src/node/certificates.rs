@@ -4,13 +4,13 @@ use crate::node::check::{Demand, check, check_with};
 use crate::node::daemon::{connector, identity};
 use crate::node::database::check_replaceable;
 use crate::node::enrolment::{Joining, accepted_cluster, has_other_ca};
-use crate::node::probe::{self, Outcome, Target, probe, probe_without_tls};
+use crate::node::probe::{self, Target, Trial, probe_as_node};
 use crate::shared::env::Env;
 use crate::shared::failure::Failure;
 use crate::shared::findings::Findings;
 use crate::shared::join_link::Terms;
 use anyhow::Result;
-use libqdevice::base::{ClusterName, RingId, TlsSupport};
+use libqdevice::base::{ClusterName, RingId, TlsMismatch, TlsSupport};
 use libqdevice::certs::{CertError, Database, JoinToken, Side};
 use libqdevice::client::ClientConfig;
 use libqdevice::report::checks::Finding;
@@ -43,10 +43,20 @@ pub enum ServerFault {
     Unreachable(String),
     #[error("it does not accept this node: {0}")]
     Rejected(String),
-    #[error("it does not use TLS, which corosync.conf requires")]
-    NoTls,
+    #[error("{}", mismatch_text(*.0))]
+    Mismatch(TlsMismatch),
     #[error("this node has no usable certificates: {0}")]
     Certificates(#[from] CertError),
+}
+
+const fn mismatch_text(mismatch: TlsMismatch) -> &'static str {
+    match mismatch {
+        TlsMismatch::NodeHasNone => "it requires TLS (-s req), but corosync.conf sets tls: off",
+        TlsMismatch::ServerHasNone => "it does not use TLS, which corosync.conf requires",
+        TlsMismatch::Withdrawn => {
+            "it does not use TLS any more (-s off), and a node with tls: on does not fall back"
+        }
+    }
 }
 
 impl From<probe::Error> for ServerFault {
@@ -130,28 +140,21 @@ impl NodeCertificates {
     }
 
     /// Connects to a server as the daemon would with this value of `tls`, but does not join the
-    /// cluster.
+    /// cluster. `has_verified` says whether the daemon has used this server with TLS before.
     pub fn check_server(
         &self,
         host: &str,
         port: u16,
         cluster: &ClusterName,
         tls: TlsSupport,
+        has_verified: bool,
     ) -> Result<(), ServerFault> {
         let target = Target::new(host, port, cluster.clone());
-        let of_server = probe_without_tls(&target)?;
-        match (tls, of_server) {
-            (TlsSupport::Unsupported, TlsSupport::Required) => {
-                let why = "it requires TLS, but corosync.conf sets tls: off";
-                return Err(ServerFault::Rejected(why.to_owned()));
-            }
-            (TlsSupport::Required, TlsSupport::Unsupported) => return Err(ServerFault::NoTls),
-            (TlsSupport::Unsupported, _) | (_, TlsSupport::Unsupported) => return Ok(()),
-            (TlsSupport::Supported | TlsSupport::Required, _) => {}
-        }
-        match probe(&target, &self.connector()?)? {
-            Outcome::Accepted { .. } => Ok(()),
-            Outcome::NoTls { .. } => Err(ServerFault::NoTls),
+        let connector = self.connector();
+        match probe_as_node(&target, tls, has_verified, connector.as_ref().ok())? {
+            Trial::Accepted => Ok(()),
+            Trial::Mismatch(mismatch) => Err(ServerFault::Mismatch(mismatch)),
+            Trial::NeedsCertificates => Ok(connector.map(drop)?),
         }
     }
 
@@ -197,8 +200,7 @@ impl NodeCertificates {
 }
 
 fn joining(token: &JoinToken, cluster: Option<&str>) -> Result<Joining, Failure> {
-    let new_token = "corosync-qnetd-tool token --add";
-    Joining::new(token.clone(), cluster.map(str::to_owned), new_token)
+    Joining::new(token.clone(), cluster.map(str::to_owned))
 }
 
 fn node_error(failure: Failure) -> anyhow::Error {

@@ -100,7 +100,7 @@ fn check_own(own: &Credential, identity: &Identity, conf: &NodeConf, findings: &
     check_dates(Role::Cluster, &own.certificate, Side::Node, findings);
     let remedy = conf.enrol_command();
     check_chain(own, &identity.anchors, Side::Node, &remedy, findings);
-    let on_server = "corosync-qnetd-certutil --check (on the arbiter host: it needs a stronger CA)";
+    let on_server = "corosync-qnetd-tool doctor (on the arbiter host: it needs a stronger CA)";
     check_policy(own, &identity.anchors, [&remedy, on_server], findings);
     let Some(cluster) = &conf.cluster else { return };
     let certified = certified_names(&own.certificate);
@@ -251,7 +251,7 @@ fn report(
                 let (code, remedy) = match misdated {
                     Misdated::Expired { .. } => (
                         Code::ServerCertificateExpiry,
-                        "corosync-qnetd-certutil --renew (on the arbiter host)",
+                        "corosync-qnetd-tool certs renew (on the arbiter host)",
                     ),
                     Misdated::Early { .. } => (Code::Clock, CLOCK),
                 };
@@ -399,7 +399,7 @@ impl NodeConf {
             .and_then(|mut names| names.next());
         let cluster = cluster.as_deref().unwrap_or("CLUSTER");
         format!(
-            "{} (over ssh; or corosync-qnetd-certutil --token --add -n {} on the arbiter host)",
+            "{} (over ssh; or corosync-qnetd-tool token --add {} on the arbiter host)",
             enrol_command(cluster, server.unwrap_or("SERVER")),
             shell_word(cluster)
         )

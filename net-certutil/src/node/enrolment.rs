@@ -60,6 +60,9 @@ fn target(token: &JoinToken, cluster: &str) -> Target {
     )
 }
 
+/// Command that creates another token, without the name of the cluster at its end.
+const ADD_TOKEN: &str = "corosync-qnetd-tool token --add";
+
 /// An enrolment in progress.
 pub(crate) struct Joining {
     token: JoinToken,
@@ -71,8 +74,6 @@ pub(crate) struct Joining {
     configured: Option<String>,
     /// Address of the server, for messages.
     server: String,
-    /// Command that creates another token, without the name of the cluster at its end.
-    new_token: &'static str,
 }
 
 /// Statements of the server about a token.
@@ -122,18 +123,13 @@ impl Joining {
         &self.token
     }
 
-    pub(crate) fn new(
-        token: JoinToken,
-        configured: Option<String>,
-        new_token: &'static str,
-    ) -> Result<Self, Failure> {
+    pub(crate) fn new(token: JoinToken, configured: Option<String>) -> Result<Self, Failure> {
         Ok(Self {
             token_key: token.key()?,
-            key: generate_key(KeyKind::P256)?,
+            key: generate_key(KeyKind::default())?,
             server: host_text(&token.host, token.port),
             token,
             configured,
-            new_token,
         })
     }
 
@@ -392,7 +388,7 @@ impl Joining {
         Failure::failed(format!(
             "The token {fault}. Create a new one on {}: {} {}{otherwise}",
             self.token.host,
-            self.new_token,
+            ADD_TOKEN,
             self.cluster_word()
         ))
     }

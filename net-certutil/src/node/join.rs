@@ -3,7 +3,6 @@
 //! Nothing is stored before the server has accepted the new certificate on a normal connection.
 
 use crate::node::check::{NodeConf, copy_keys};
-use crate::node::configure::{Change, next_steps};
 use crate::node::daemon::{danger_of_other_database, has_kept_vote, identity};
 use crate::node::database::check_replaceable;
 use crate::node::enrolment::{Joining, accepted_cluster, has_other_ca};
@@ -24,19 +23,16 @@ pub(crate) struct JoinOptions {
     pub(crate) token: OsString,
     /// Use of a certificate that the server still accepts.
     pub(crate) certificate: Existing,
-    /// Whether `corosync.conf` gets the device.
-    pub(crate) configures: bool,
 }
 
 /// Enrols this node with the token from the command line.
 pub(crate) fn run(env: &mut Env<'_>, options: &JoinOptions) -> Result<(), Failure> {
     let token = token_of(&options.token)?;
     let conf = NodeConf::read(&env.etc.join("corosync.conf")).unwrap_or_default();
-    let is_in_cluster = options.configures || !conf.is_alone;
-    let configured = if is_in_cluster {
-        conf.cluster_text()
-    } else {
+    let configured = if conf.is_alone {
         None
+    } else {
+        conf.cluster_text()
     };
     check_keeps_arbiters(&env.database(Side::Node), &conf, &token)?;
     // The daemon follows the running corosync, whatever an editor has written into the file since.
@@ -44,8 +40,9 @@ pub(crate) fn run(env: &mut Env<'_>, options: &JoinOptions) -> Result<(), Failur
         check_same_name(&loaded, &conf)?;
         check_keeps_arbiters(&env.database(Side::Node), &loaded, &token)?;
     }
-    // First, so that a faulty file prevents the enrolment.
-    let change = prepare_change(env, options, &conf, &token)?;
+    if let Some(fault) = &conf.fault {
+        env.print_error(format_args!("corosync.conf, {fault}"));
+    }
     let server = host_text(&token.host, token.port);
     let renews = options.certificate == Existing::Replace;
     let accepted = accepted_cluster(&env.database(Side::Node), &token, configured.as_deref());
@@ -54,13 +51,10 @@ pub(crate) fn run(env: &mut Env<'_>, options: &JoinOptions) -> Result<(), Failur
             "This node is already enrolled in cluster \"{cluster}\", and {server} accepts it. The token was not used.\n\
              For a new certificate and key, add --renew."
         ));
-        return configure_after_join(env, options, change);
+        warn_of_other_database(env);
+        return Ok(());
     }
-    let joining = Joining::new(
-        token,
-        configured,
-        "corosync-qnetd-certutil --token --add -n",
-    )?;
+    let joining = Joining::new(token, configured)?;
     let gives_up_ca = has_other_ca(&env.database(Side::Node), joining.token());
     if gives_up_ca {
         check_replaceable(&env.database(Side::Node))?;
@@ -85,7 +79,7 @@ pub(crate) fn run(env: &mut Env<'_>, options: &JoinOptions) -> Result<(), Failur
     });
     let is_configured =
         conf.has_several_servers() || conf.host.as_ref() == Some(&joining.token().host);
-    if !options.configures && !renews && !is_configured {
+    if !renews && !is_configured {
         if let Some(host) = &conf.host {
             env.print(format_args!(
                 "corosync.conf specifies the arbiter {host}. To use this one instead, run on every node:\n  {}",
@@ -98,7 +92,14 @@ pub(crate) fn run(env: &mut Env<'_>, options: &JoinOptions) -> Result<(), Failur
             );
         }
     }
-    configure_after_join(env, options, change)
+    warn_of_other_database(env);
+    Ok(())
+}
+
+fn warn_of_other_database(env: &mut Env<'_>) {
+    if let Some(warning) = danger_of_other_database(&env.database(Side::Node)) {
+        env.print_error(warning);
+    }
 }
 
 /// Fails if the running cluster still needs a certificate with another name than the file has.
@@ -150,41 +151,4 @@ fn check_keeps_arbiters(dir: &Path, conf: &NodeConf, token: &JoinToken) -> Resul
          Run: {}",
         copy_keys(accepting.as_str(), host)
     )))
-}
-
-/// Prepares the device in `corosync.conf` if the caller wants it.
-///
-/// Keeps a list of several servers: the token names only one, possibly by another name.
-fn prepare_change(
-    env: &mut Env<'_>,
-    options: &JoinOptions,
-    conf: &NodeConf,
-    token: &JoinToken,
-) -> Result<Option<Change>, Failure> {
-    if options.configures && !conf.has_several_servers() {
-        return Change::prepare(env, &token.host, token.port, Some(token)).map(Some);
-    }
-    if let Some(fault) = &conf.fault {
-        env.print_error(format_args!("corosync.conf, {fault}"));
-    }
-    Ok(None)
-}
-
-/// Adds the device to `corosync.conf` if the caller wants it.
-fn configure_after_join(
-    env: &mut Env<'_>,
-    options: &JoinOptions,
-    change: Option<Change>,
-) -> Result<(), Failure> {
-    if let Some(change) = change {
-        return change.make(env);
-    }
-    if let Some(warning) = danger_of_other_database(&env.database(Side::Node)) {
-        env.print_error(warning);
-    }
-    if options.configures {
-        env.print("corosync.conf lists several arbiters and was not modified.");
-        env.print(next_steps(&[]));
-    }
-    Ok(())
 }

@@ -1,11 +1,9 @@
 //! `corosync-qdevice-net-certutil`: the certificates of a node.
 //!
-//! `corosync-qdevice-tool` uses [`certificates`]. That module must not use [`join`] or
-//! [`configure`], which start the tool.
+//! `corosync-qdevice-tool` uses [`certificates`].
 
 pub(crate) mod certificates;
 pub(crate) mod check;
-pub(crate) mod configure;
 mod daemon;
 pub(crate) mod database;
 mod enrolment;

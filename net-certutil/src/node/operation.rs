@@ -21,14 +21,12 @@ pub(crate) enum NodeOperation {
     /// A cluster name must be that of the present certificate.
     Renew(Option<OsString>, KeyKind),
     Join(JoinOptions),
-    /// The arbiters, each as `HOST[:PORT]`.
-    Configure(Vec<OsString>),
 }
 
 impl NodeOperation {
     /// Returns the operation of the option `name`.
     pub(crate) fn of(name: &str, options: Options) -> Result<Self, Failure> {
-        // With a token, --configure and --renew are options of --join.
+        // With a token, --renew is an option of --join.
         let name = if options.has("--join") {
             "--join"
         } else {
@@ -56,9 +54,7 @@ impl NodeOperation {
             "--join" => Self::Join(JoinOptions {
                 token: value("--join").unwrap_or_default(),
                 certificate: Existing::replace_if(options.has("--renew")),
-                configures: options.has("--configure"),
             }),
-            "--configure" => Self::Configure(options.hosts),
             _ => return Err(Failure::usage(format!("{name} is not an operation"))),
         })
     }

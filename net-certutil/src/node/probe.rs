@@ -6,7 +6,7 @@
 //! Otherwise it closes the connection.
 
 use crate::shared::join_link::run_to_end;
-use libqdevice::base::{ClusterName, NodeId, RingId, TlsSupport};
+use libqdevice::base::{ClusterName, NodeId, RingId, TlsMismatch, TlsSupport};
 use libqdevice::io::framed::{Framed, LinkError, Reading};
 use libqdevice::io::os_error;
 use libqdevice::tls::{Connector, Misdated, TlsFault, Transport};
@@ -51,6 +51,15 @@ pub(crate) enum Outcome {
     NoTls { address: SocketAddr },
 }
 
+/// Result of a test connection with the settings of the daemon.
+#[derive(Debug)]
+pub(crate) enum Trial {
+    Accepted,
+    Mismatch(TlsMismatch),
+    /// The daemon would use TLS, which this node cannot.
+    NeedsCertificates,
+}
+
 /// Failed step of a test connection, with the reason.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
@@ -79,14 +88,41 @@ pub(crate) fn probe(target: &Target, connector: &Connector) -> Result<Outcome, E
     block_on(connect_with_tls(target, connector))
 }
 
-/// Checks that the server is reachable, and returns whether it offers or requires TLS.
-pub(crate) fn probe_without_tls(target: &Target) -> Result<TlsSupport, Error> {
+/// Like [`probe`], but uses TLS only if a daemon with this value of `tls` would.
+///
+/// `connector` is `None` if the node has no usable certificates. The trial then ends before TLS.
+pub(crate) fn probe_as_node(
+    target: &Target,
+    tls: TlsSupport,
+    has_verified: bool,
+    connector: Option<&Connector>,
+) -> Result<Trial, Error> {
     block_on(async {
-        let (_, reply) = greet(connect(target).await?, target).await?;
-        reply
-            .tls
-            .ok_or_else(|| Error::NotQnetd("unexpected reply".to_owned()))
+        let (mut framed, reply) = greet(connect(target).await?, target).await?;
+        let Some(of_server) = reply.tls else {
+            return Err(Error::NotQnetd("unexpected reply".to_owned()));
+        };
+        if let Some(mismatch) = TlsMismatch::of(of_server, tls, has_verified) {
+            return Ok(Trial::Mismatch(mismatch));
+        }
+        if [tls, of_server].contains(&TlsSupport::Unsupported) {
+            end_plain_trial(&mut framed).await;
+            return Ok(Trial::Accepted);
+        }
+        let Some(connector) = connector else {
+            return Ok(Trial::NeedsCertificates);
+        };
+        let (mut framed, _) = start_tls(framed, connector).await?;
+        with_timeout(check_accepted(&mut framed), || Error::Stalled).await?;
+        Ok(Trial::Accepted)
     })
+}
+
+/// Shows the server that this was a trial. It would take a client that leaves right after the
+/// greeting for a C node with other TLS settings.
+async fn end_plain_trial(framed: &mut Link) {
+    // The greeting has already answered the caller's question.
+    let _ = exchange(framed, &Message::EchoRequest(Echo::new(2))).await;
 }
 
 /// Returns the random number of the server process. The C program has none.
@@ -132,8 +168,9 @@ async fn connect_with_tls(target: &Target, connector: &Connector) -> Result<Outc
     let address = stream
         .peer_addr()
         .map_err(|error| Error::Unreachable(error.to_string()))?;
-    let (framed, reply) = greet(stream, target).await?;
+    let (mut framed, reply) = greet(stream, target).await?;
     if reply.tls == Some(TlsSupport::Unsupported) {
+        end_plain_trial(&mut framed).await;
         return Ok(Outcome::NoTls { address });
     }
     let (mut framed, misdated) = start_tls(framed, connector).await?;

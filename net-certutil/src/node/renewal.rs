@@ -48,7 +48,7 @@ pub(crate) fn run(
          - Copy {file} from there to this node and run here:\n    {program} -M -c {file}\n\
          - Copy qdevice-net-node.p12 to every other node and run there:\n    {program} -m -c qdevice-net-node.p12\n\
          - If the old key may have been stolen: wait until {program} --check reports no problem on any node, then run on the \
-         arbiter host:\n    corosync-qnetd-certutil --revoke --fingerprint {fingerprint}"
+         arbiter host:\n    corosync-qnetd-tool certs revoke --fingerprint {fingerprint}"
     );
     env.print(env.with_database(&lines));
     Ok(())

@@ -9,13 +9,13 @@ use crate::server::joined::JoinedDir;
 use crate::server::terms;
 use crate::shared::failure::Failure;
 use crate::shared::files::Owner;
-use crate::shared::inventory::{from_nodes, must_not_be_revoked};
+use crate::shared::inventory::{certificates, must_not_be_revoked_in};
 use crate::shared::join_link::{Link, SignMe, Signed, Welcome, run_to_end};
 use chrono::Utc;
 use libqdevice::base::hex;
 use libqdevice::certs::{
-    CertError, Identity, JoinResult, LockedDir, OpenToken, OpenTokens, Request, SERVER_NICKNAME,
-    Side, TokenFault, TokenKey, random,
+    CertError, Filter, Identity, JoinResult, LockedDir, OpenToken, OpenTokens, Request,
+    SERVER_NICKNAME, Side, TokenFault, TokenKey, random,
 };
 use libqdevice::wire::Hello;
 use openssl::ssl::{Ssl, SslContext, SslMethod, SslOptions, SslVersion};
@@ -168,12 +168,12 @@ fn sign(database: &Path, id: [u8; 8], node: &str, asked: &SignMe) -> Result<X509
         let text = format!("the token is for cluster \"{}\"", token.cluster);
         return Err(Refusal::Other(text));
     }
-    must_not_be_revoked(database, &key, now)?;
+    let issued = certificates(database, Side::Server, &Filter::key(&key), now)?;
+    must_not_be_revoked_in(&issued, &key)?;
     // A node that has not received the reply repeats its request.
-    let issued = from_nodes(database, now)?.into_iter();
-    let mut same_key = issued.filter(|entry| {
+    let mut same_key = issued.into_iter().filter(|entry| {
         let public = entry.certificate.public_key();
-        public.is_ok_and(|public| public.public_eq(&key))
+        entry.node.is_some() && public.is_ok_and(|public| public.public_eq(&key))
     });
     if let Some(issued) = same_key.next() {
         return Ok(issued.certificate);

@@ -2,6 +2,7 @@
 //!
 //! Backups of 4.0.0-rc.1 have no checksums.
 
+use crate::server::database_dir::is_ours;
 use crate::shared::failure::Failure;
 use chrono::Utc;
 use libqdevice::base::{Fingerprint, check_version, text_version};
@@ -10,7 +11,7 @@ use openssl::sha::sha256;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::fs::File;
-use std::io::{self, Read, Write as _};
+use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::thread;
@@ -32,13 +33,12 @@ impl fmt::Debug for Backup {
 impl Backup {
     /// Reads a backup, which may be compressed. `-` stands for the standard input.
     pub(super) fn read(file: &Path) -> Result<Self, Failure> {
-        let bytes = if file == Path::new("-") {
-            read_limited(io::stdin().lock())
+        let source: Box<dyn Read + Send> = if file == Path::new("-") {
+            Box::new(io::stdin())
         } else {
-            File::open(file).and_then(read_limited)
+            Box::new(File::open(file).map_err(|error| CertError::file(file, error))?)
         };
-        let bytes = bytes.map_err(|error| CertError::file(file, error))?;
-        let files = read(file, &decompress(bytes)?)?;
+        let files = read(file, &decompress(file, source)?)?;
         check_is_backup(&files)?;
         Ok(Self(files))
     }
@@ -48,19 +48,39 @@ impl Backup {
     }
 }
 
+/// Reads an archive, but only the start of a file that is obviously something else.
 fn read_limited(source: impl Read) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
-    source.take(MAX_SIZE).read_to_end(&mut bytes)?;
+    let mut source = source.take(MAX_SIZE);
+    source.by_ref().take(START).read_to_end(&mut bytes)?;
+    if starts_like_backup(&bytes) {
+        source.read_to_end(&mut bytes)?;
+    }
     Ok(bytes)
 }
 
-/// Decompresses a file with the program that has compressed it. Returns any other file unchanged.
-fn decompress(bytes: Vec<u8>) -> Result<Vec<u8>, Failure> {
+/// Whether the start of an archive has any file that belongs into a backup.
+fn starts_like_backup(start: &[u8]) -> bool {
+    let mut archive = tar::Archive::new(start);
+    let entries = archive.entries().into_iter().flatten();
+    entries.map_while(Result::ok).any(|entry| {
+        let name = String::from_utf8_lossy(&entry.path_bytes()).into_owned();
+        name == CHECKSUMS || is_ours(&name, "")
+    })
+}
+
+/// Reads `source`, the content of `file`. Decompresses it with the program that has compressed it.
+fn decompress(file: &Path, mut source: impl Read + Send) -> Result<Vec<u8>, Failure> {
+    let unreadable = |error| Failure::from(CertError::file(file, error));
+    let mut first = Vec::new();
+    let read = source.by_ref().take(BLOCK as u64).read_to_end(&mut first);
+    read.map_err(unreadable)?;
+    let mut source = first.as_slice().chain(source);
     let Some((program, _)) = COMPRESSORS
         .iter()
-        .find(|(_, magic)| bytes.starts_with(magic))
+        .find(|(_, magic)| first.starts_with(magic))
     else {
-        return Ok(bytes);
+        return read_limited(source).map_err(unreadable);
     };
     let failed = |error: io::Error| {
         let reason = format!("Cannot decompress this file with {program}: {error}");
@@ -78,7 +98,7 @@ fn decompress(bytes: Vec<u8>) -> Result<Vec<u8>, Failure> {
     let output = child.stdout.take();
     let plain = thread::scope(|scope| {
         // If the program stops reading, its exit status tells.
-        scope.spawn(|| input.map(|mut input| input.write_all(&bytes)));
+        scope.spawn(|| input.map(|mut input| io::copy(&mut source, &mut input)));
         output.map(read_limited).transpose()
     });
     match (
@@ -195,6 +215,9 @@ const COMPRESSORS: [(&str, &[u8]); 4] = [
 /// Maximum size of a backup. Thousands of clusters need a few megabytes.
 const MAX_SIZE: u64 = 1 << 30;
 
+/// Number of bytes within which the first file of a backup must begin.
+const START: u64 = 1 << 20;
+
 const CHECKSUMS: &str = "SHA256SUMS";
 
 /// Size of a block of tar in bytes.
@@ -225,6 +248,28 @@ mod tests {
             changed[at..].fill(0);
             assert!(is_refused_or_whole(&changed), "zeros from {at}");
         }
+    }
+
+    #[test]
+    fn reads_only_the_start_of_a_wrong_file() {
+        const SIZE: u64 = 64 << 20;
+        let mut header = tar::Header::new_gnu();
+        header.set_path("disk.img").unwrap();
+        header.set_size(SIZE);
+        header.set_cksum();
+        for start in [&b"QFI"[..], header.as_bytes(), b"\x1f\x8b"] {
+            let mut source = start.chain(io::repeat(b'x')).take(SIZE);
+            let bytes = decompress(SOURCE.as_ref(), &mut source);
+            let files = bytes.and_then(|bytes| read(SOURCE.as_ref(), &bytes));
+            assert_eq!(files.err(), Some(incomplete()));
+            assert!(SIZE - source.limit() < 2 * START);
+        }
+    }
+
+    #[test]
+    fn reads_a_long_backup_to_its_end() {
+        let archive = write(&Files::from([("cert9.db".into(), vec![1; 3 << 20])])).unwrap();
+        assert!(decompress(SOURCE.as_ref(), &archive[..]).unwrap() == archive);
     }
 
     #[test]

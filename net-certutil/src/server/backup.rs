@@ -4,25 +4,26 @@
 //! the certificates of all clusters and nodes. It does not contain the tokens.
 
 use crate::server::archive::{self, Backup, Files};
-use crate::server::ca::{AUTHORITY_FILE, existing_authority};
+use crate::server::ca::existing_authority;
 use crate::server::daemon::control;
 use crate::server::database_dir::{self, FILES, is_ours, server_dir};
 use crate::server::joined::JoinedDir;
+use crate::server::new_file::{NewFile, create};
 use crate::shared::failure::Failure;
-use crate::shared::files::{beside, lock, names_in};
+use crate::shared::files::{lock, names_in};
+use crate::shared::inventory::read_crls;
 use chrono::Utc;
 use libqdevice::certs::{
-    CertError, Database, DenyList, Identity, LockedDir, MOVED_SUFFIX, SERVER_NICKNAME, Side,
-    random, shell_word,
+    AUTHORITY_FILE, CertError, Database, DenyList, Identity, LockedDir, MOVED_SUFFIX,
+    SERVER_NICKNAME, Side, shell_word,
 };
 use libqdevice::io::lock_file::{LockFile, lock_directory};
 use libqdevice::io::{durable, ipc_client};
 use libqdevice::server::QnetdSettings;
 use rustix::fs::FlockOperation;
 use std::collections::BTreeSet;
-use std::fs::{self, File, OpenOptions};
+use std::fs::{self, File};
 use std::io::{self, Write};
-use std::os::unix::fs::OpenOptionsExt as _;
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -59,9 +60,27 @@ pub(super) fn is_own_backup(dir: &Path, file: &Path) -> bool {
     let mut certificates = saved
         .keys()
         .filter(|name| name.extension().is_some_and(|it| it == "crt"));
+    // This usually saves a temporary copy of the keys, which a killed program would leave behind.
+    let has_same_database = ["cert9.db", "cert8.db"]
+        .map(Path::new)
+        .into_iter()
+        .all(|name| saved.get(name) == own.get(name));
     mark.is_some_and(|name| saved.get(name) == own.get(name))
         && certificates.all(|name| own.contains_key(name))
         && revocations(saved).is_subset(&revocations(&own))
+        && (has_same_database || has_crls_of(saved, dir).unwrap_or(false))
+}
+
+/// Whether the database in `dir` has every entry of the revocation lists in a backup's database.
+fn has_crls_of(saved: &Files, dir: &Path) -> Result<bool, CertError> {
+    let failed = |error: io::Error| CertError::file(std::env::temp_dir(), error);
+    let copy = tempfile::tempdir().map_err(failed)?;
+    for name in FILES {
+        if let Some(bytes) = saved.get(Path::new(name)) {
+            create(&copy.path().join(name), bytes).map_err(failed)?;
+        }
+    }
+    Ok(read_crls(copy.path())?.missing_from(&read_crls(dir)?) == 0)
 }
 
 /// Returns the lines of the list of revoked certificates.
@@ -76,12 +95,8 @@ fn revocations(files: &Files) -> BTreeSet<&[u8]> {
 
 /// Replaces an earlier backup atomically.
 pub(super) fn replace_backup(dir: &Path, file: &Path) -> Result<(), Failure> {
-    let temporary = write_temporary(file, &pack(&lock(dir)?)?)?;
-    if let Err(error) = durable::rename(&temporary, file) {
-        let _ = fs::remove_file(&temporary);
-        return Err(CertError::file(file, error).into());
-    }
-    Ok(())
+    let written = NewFile::write(file, &pack(&lock(dir)?)?).and_then(NewFile::replace);
+    Ok(written.map_err(|error| CertError::file(file, error))?)
 }
 
 /// Returns the warning that belongs to every backup.
@@ -299,19 +314,6 @@ fn names(dir: &Path) -> io::Result<Vec<String>> {
     Ok(names)
 }
 
-/// Writes a new file. Fails if the path exists, because the user of the daemon could have created a
-/// link there.
-pub(super) fn create(path: &Path, bytes: &[u8]) -> io::Result<File> {
-    let mut options = OpenOptions::new();
-    let mut file = options
-        .write(true)
-        .create_new(true)
-        .mode(0o600)
-        .open(path)?;
-    file.write_all(bytes)?;
-    Ok(file)
-}
-
 /// Locks which prove that corosync-qnetd is stopped. It cannot start while they are held.
 #[expect(dead_code, reason = "the locks are kept until the end")]
 pub(super) struct Stopped {
@@ -392,34 +394,16 @@ fn write_new(file: &Path, out: &mut dyn Write, bytes: &[u8]) -> Result<(), Failu
         return Ok(written.map_err(failed)?);
     }
     check_target(file)?;
-    let temporary = write_temporary(file, bytes)?;
-    let renamed = durable::rename_to_new(&temporary, file);
-    if renamed.is_err() {
-        // If only the sync has failed, the file has its new name. A move must not leave it beside a
-        // server that can start.
-        let _ = fs::remove_file(if temporary.exists() { &temporary } else { file });
-    }
-    Ok(renamed.map_err(failed)?)
+    let written = NewFile::write(file, bytes).and_then(NewFile::publish);
+    Ok(written.map_err(failed)?)
 }
 
 /// Checks that this user can write a file of this size at the place of `file`.
 fn check_space(file: &Path, size: usize) -> Result<(), Failure> {
     if file != Path::new("-") {
-        let trial = write_temporary(file, &vec![0; size])?;
-        fs::remove_file(&trial).map_err(|error| CertError::file(trial, error))?;
+        NewFile::write(file, &vec![0; size]).map_err(|error| CertError::file(file, error))?;
     }
     Ok(())
-}
-
-/// Writes a file with a random name beside `file`, and returns its path.
-fn write_temporary(file: &Path, bytes: &[u8]) -> Result<PathBuf, Failure> {
-    let number = u32::from_ne_bytes(random()?);
-    let temporary = beside(file, &format!("{number:08x}"));
-    if let Err(error) = create(&temporary, bytes).and_then(|new| new.sync_all()) {
-        let _ = fs::remove_file(&temporary);
-        return Err(CertError::file(file, error).into());
-    }
-    Ok(temporary)
 }
 
 /// Checks that a new file can have this path.

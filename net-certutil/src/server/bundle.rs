@@ -7,23 +7,23 @@ use crate::server::joined::JoinedDir;
 use crate::shared::env::Env;
 use crate::shared::failure::Failure;
 use crate::shared::files::lock;
-use crate::shared::inventory::from_files;
-use chrono::Utc;
+use crate::shared::inventory::of_cluster;
 use libqdevice::certs::{
     Bundle, CLUSTER_NICKNAME, CertError, CertifiedName, KeyKind, Request, Side, generate_key,
 };
 use openssl::base64::encode_block;
 use openssl::x509::X509Ref;
+use tool_common::secret_output;
 
 /// Creates a key and a certificate for a cluster. Prints a script that installs both on a node.
 pub(crate) fn print(env: &mut Env<'_>, name: CertifiedName) -> Result<(), Failure> {
     let dir = env.existing_database(Side::Server)?;
+    secret_output::make_private()?;
     // Much shorter than an RSA key. All versions of the C programs accept it.
-    let key = generate_key(KeyKind::P256)?;
+    let key = generate_key(KeyKind::default())?;
     let request = Request::new(&name, &key)?;
     let locked = lock(&dir)?;
-    let known = from_files(&dir, Utc::now())?;
-    if known.iter().any(|entry| entry.clusters == [name.as_str()]) {
+    if !of_cluster(&dir, name.as_str())?.is_empty() {
         env.print_error(format_args!(
             "Warning: cluster \"{name}\" is already enrolled. Use this text only for nodes of the same cluster: \
              two clusters must not share a name"

@@ -2,13 +2,13 @@ use crate::shared::command_line::Deferred;
 use crate::shared::env::Env;
 use crate::shared::failure::Failure;
 use crate::shared::files::{Owner, apply_umask, lock, must_exist, read_as};
-use crate::shared::inventory::{REPLACED, from_files, must_not_be_revoked};
+use crate::shared::inventory::{REPLACED, must_not_be_revoked, of_cluster};
 use crate::shared::new_database::{NewDatabase, StagedFile};
 use chrono::{Days, Utc};
 use libqdevice::certs::{
-    AUTHORITY_NICKNAME, Access, Authority, CertError, CertifiedName, Database, FileOwner, Identity,
-    KeyKind, LockedDir, Request, SERVER_NICKNAME, Side, Staging, Stored, certificate_der,
-    fingerprint, generate_key, parse_certificate, text_and_pem,
+    AUTHORITY_FILE, AUTHORITY_NICKNAME, Access, Authority, CertError, CertifiedName, Database,
+    FileOwner, Identity, KeyKind, LockedDir, Request, SERVER_NICKNAME, Side, Staging, Stored,
+    certificate_der, fingerprint, generate_key, parse_certificate, text_and_pem,
 };
 use openssl::x509::{X509, X509Ref};
 use std::path::{Path, PathBuf};
@@ -16,7 +16,8 @@ use std::path::{Path, PathBuf};
 /// Options of `-i`.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct InitOptions {
-    pub(crate) key_kind: KeyKind,
+    /// Kind of both keys. `None` selects the default of each.
+    pub(crate) key_kind: Option<KeyKind>,
     /// Whether the group can write to new files.
     pub(crate) group_writes: bool,
 }
@@ -68,15 +69,15 @@ pub(crate) fn init(env: &mut Env<'_>, options: InitOptions) -> Result<(), Failur
 fn create_authority(
     database: &Database,
     staging: &Staging<'_>,
-    kind: KeyKind,
+    kind: Option<KeyKind>,
 ) -> Result<(), CertError> {
     let now = Utc::now();
-    let authority = Authority::new(generate_key(kind)?, now)?;
+    let authority = Authority::new(generate_key(kind.unwrap_or(KeyKind::OF_AUTHORITY))?, now)?;
     database.import_key(authority.key())?;
     database.import_certificate(authority.certificate(), AUTHORITY_NICKNAME)?;
     database.trust_authority(authority.certificate(), Side::Server)?;
     staging.write(AUTHORITY_FILE, &text_and_pem(authority.certificate())?)?;
-    let key = generate_key(kind)?;
+    let key = generate_key(kind.unwrap_or_default())?;
     let certificate = authority.certify_server(&key, now)?;
     database.import_key(&key)?;
     database.import_certificate(&certificate, SERVER_NICKNAME)
@@ -142,9 +143,8 @@ pub(super) fn after_certificates_of(
     dir: &Path,
     authority: Authority,
 ) -> Result<Authority, CertError> {
-    let issued = from_files(dir, Utc::now())?.into_iter();
-    let of_cluster = issued.filter(|entry| entry.clusters == [cluster.as_str()]);
-    match of_cluster.max_by_key(|entry| entry.description.begin) {
+    let issued = of_cluster(dir, cluster.as_str())?.into_iter();
+    match issued.max_by_key(|entry| entry.description.begin) {
         Some(newest) => authority.replacing(&newest.certificate),
         None => Ok(authority),
     }
@@ -211,9 +211,6 @@ impl<'a> SignedFile<'a> {
         self.owner.with_mode(apply_umask(0o660))
     }
 }
-
-/// File with the CA's certificate, for the nodes.
-pub(crate) const AUTHORITY_FILE: &str = "qnetd-cacert.crt";
 
 /// File with the serial number counter of the original scripts. We create it, but do not use it:
 /// our serial numbers are random.

@@ -1,10 +1,8 @@
 //! The certificates of a server, as `corosync-qnetd-tool` manages them.
-//!
-//! The long options of `corosync-qnetd-certutil` call the same procedures, and print their results
-//! in other words.
 
 use crate::server::archive::Backup;
 use crate::server::backup::{self, Moved};
+use crate::server::renewal::Renewed;
 use crate::server::restore::{self, Restored};
 use crate::server::revocation::{self, Revocation, Revoked};
 use crate::server::token_address::Listener;
@@ -13,13 +11,13 @@ use crate::server::{bundle, ca, check, renewal};
 use crate::shared::env::Env;
 use crate::shared::failure::Failure;
 use crate::shared::findings::Findings;
-use crate::shared::inventory::{from_files, from_nodes};
+use crate::shared::inventory;
 use crate::shared::listing::Listing;
 use crate::shared::option_values::cluster_name;
 use anyhow::Result;
-use chrono::Utc;
+use chrono::Days;
 use libqdevice::base::Fingerprint;
-use libqdevice::certs::{Database, KeyKind, Side};
+use libqdevice::certs::{Database, Side};
 use libqdevice::report::checks::Finding;
 use std::collections::BTreeMap;
 use std::io;
@@ -52,7 +50,7 @@ impl ServerCertificates {
     /// Creates the CA and the certificate of the server.
     pub fn create(&self) -> Result<()> {
         let options = ca::InitOptions {
-            key_kind: KeyKind::default(),
+            key_kind: None,
             group_writes: true,
         };
         // The lines are those of the C script, and only show its progress.
@@ -60,13 +58,13 @@ impl ServerCertificates {
         result.map_err(error)
     }
 
-    /// Makes the checks of `--check`.
+    /// Checks the database and all certificates.
     pub fn check(&self) -> Vec<Finding> {
         Findings::collect(Side::Server, &self.dir, check::check)
     }
 
-    /// Makes the checks of `--check`, except that of the certificates of the clusters, whose time
-    /// grows with their number.
+    /// Like [`check`](Self::check), but skips the certificates of the clusters, whose time grows
+    /// with their number.
     pub fn check_own_files(&self) -> Vec<Finding> {
         Findings::collect(Side::Server, &self.dir, |env, findings| {
             check::check_server(env, findings);
@@ -80,16 +78,14 @@ impl ServerCertificates {
 
     /// Whether the server has signed a certificate for any cluster.
     pub fn has_clusters(&self) -> Result<bool> {
-        let entries = from_files(&self.dir, Utc::now()).map_err(error)?;
-        Ok(entries.iter().any(|entry| !entry.clusters.is_empty()))
+        inventory::has_clusters(&self.dir).map_err(error)
     }
 
     /// Returns the certificates that belong to one node each, with its name.
     pub fn owners(&self) -> Result<BTreeMap<Fingerprint, String>> {
-        let entries = from_nodes(&self.dir, Utc::now()).map_err(error)?;
-        let named = entries.into_iter();
-        let named = named.filter_map(|entry| Some((entry.fingerprint, entry.node?)));
-        Ok(named.filter(|(_, node)| node != bundle::NODE).collect())
+        let mut owners = inventory::owners(&self.dir).map_err(error)?;
+        owners.retain(|_, node| node != bundle::NODE);
+        Ok(owners)
     }
 
     /// Checks a request for [`create_token`](Self::create_token). The database need not exist yet.
@@ -104,7 +100,12 @@ impl ServerCertificates {
         daemon: Source<'_>,
     ) -> Result<Issued> {
         let user = daemon.user().map(|(user, _)| user);
-        tokens::issue(&self.dir, request, listener, user, |_| Ok(())).map_err(error)
+        tokens::issue(&self.dir, request, listener, user).map_err(error)
+    }
+
+    pub fn check_revoke_tokens(&self, cluster: &str) -> Result<()> {
+        Database::existing_files(&self.dir).map_err(error)?;
+        cluster_name(cluster.as_ref()).map(drop).map_err(error)
     }
 
     /// Revokes all tokens of a cluster. Returns the number of those that were still valid.
@@ -122,9 +123,29 @@ impl ServerCertificates {
         backup::check_usable(&self.dir).map_err(error)
     }
 
+    /// Needs only the CA, because a renewal also replaces a lost certificate or key.
+    pub fn check_renew(&self) -> Result<()> {
+        Database::existing_files(&self.dir).map_err(error)?;
+        ca::existing_authority(&self.dir).map(drop).map_err(error)
+    }
+
     /// Renews the certificate of the server itself. Returns the date on which the new one expires.
-    pub fn renew(&self) -> Result<String> {
-        renewal::renew_server(&self.dir, None).map_err(error)
+    pub fn renew(&self, days: Option<Days>) -> Result<String> {
+        renewal::renew_server(&self.dir, days).map_err(error)
+    }
+
+    pub fn check_renew_shared(&self, cluster: &str, old: Option<&Path>) -> Result<()> {
+        renewal::check_shared(&self.dir, cluster, old).map_err(error)
+    }
+
+    /// Renews the certificate that the nodes of a cluster share. `old` is a file that contains it.
+    pub fn renew_shared(
+        &self,
+        cluster: &str,
+        old: Option<&Path>,
+        days: Option<Days>,
+    ) -> Result<Renewed> {
+        renewal::renew_shared(&self.dir, cluster, old, days).map_err(error)
     }
 
     /// Describes each certificate that [`revoke`](Self::revoke) would revoke.

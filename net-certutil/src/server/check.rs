@@ -1,4 +1,4 @@
-use crate::server::ca::{AUTHORITY_FILE, existing_authority};
+use crate::server::ca::existing_authority;
 use crate::server::superseded;
 use crate::shared::check::{
     CLOCK, ON_A_NODE, check_chain, check_dates, check_policy, describe, load_identity, policy_fault,
@@ -10,9 +10,9 @@ use crate::shared::inventory::{Entry, from_files, names};
 use crate::shared::listing::renewal;
 use chrono::Utc;
 use libqdevice::certs::{
-    AUTHORITY_NICKNAME, CertError, DenyList, Identity, Role, SERVER_NAME, SERVER_NICKNAME, Side,
-    certificate_der, enrol_command, issued_by, moved_database, new_authority_command,
-    parse_certificate, read_deny_list, renewal_command, shell_word,
+    AUTHORITY_FILE, AUTHORITY_NICKNAME, CertError, Database, DenyList, Filter, Identity, Role,
+    SERVER_NAME, SERVER_NICKNAME, Side, certificate_der, enrol_command, issued_by, moved_database,
+    new_authority_command, parse_certificate, read_deny_list, renewal_command, shell_word,
 };
 use libqdevice::report::Code;
 use std::path::Path;
@@ -31,12 +31,21 @@ pub(super) fn check_server(env: &mut Env<'_>, findings: &mut Findings) -> Option
         findings.error(Code::NoDatabase, text, "corosync-qnetd-tool doctor");
         return None;
     }
+    if let Err(error @ CertError::NoDatabase { .. }) = Database::existing_files(&dir) {
+        findings.failed_with_advice(&error, WITHOUT_DATABASE);
+        return None;
+    }
     let identity = load_identity(&dir, SERVER_NICKNAME, Side::Server, findings)?;
     check_authority(&dir, &identity, findings);
     check_own(&dir, &identity, findings);
-    check_deny_list(&dir, findings);
+    check_deny_list(&dir, &identity, findings);
     Some(identity)
 }
+
+/// The packages create a database, so clusters may trust the CA that is missing.
+const WITHOUT_DATABASE: &str = "put the database back. Alternatively, if you have a backup, stop corosync-qnetd, run \
+    corosync-qnetd-tool restore FILE, and start it again. As a last resort, run corosync-qnetd-certutil -i, after which all \
+    nodes must join again";
 
 /// Finds a server whose keys have moved to another machine. Returns a sentence that says so.
 pub fn check_moved(database: &Path) -> Option<String> {
@@ -127,11 +136,11 @@ fn check_own(dir: &Path, identity: &Identity, findings: &mut Findings) {
     }
 }
 
-fn check_deny_list(dir: &Path, findings: &mut Findings) {
+fn check_deny_list(dir: &Path, identity: &Identity, findings: &mut Findings) {
     let file = dir.join(DenyList::FILE);
     match read_deny_list(dir) {
         Ok(list) => {
-            let count = list.fingerprints().len();
+            let count = list.fingerprints().len() + identity.anchors.crls().entries();
             findings.ok(match count {
                 0 => "No certificates are revoked".to_owned(),
                 1 => "1 certificate is revoked".to_owned(),
@@ -151,7 +160,7 @@ fn check_deny_list(dir: &Path, findings: &mut Findings) {
 
 /// Checks the latest certificate of each cluster, if its file still exists.
 fn check_clusters(dir: &Path, identity: &Identity, findings: &mut Findings) {
-    let mut entries = match from_files(dir, Utc::now()) {
+    let mut entries = match from_files(dir, &Filter::All, Utc::now()) {
         Ok(entries) => entries,
         Err(error) => return findings.failed(&error),
     };

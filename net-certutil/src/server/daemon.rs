@@ -1,7 +1,6 @@
 //! Compares the database of a command with that of corosync-qnetd on this machine.
 
 use crate::server::operation::ServerOperation;
-use crate::server::token_address::Listener;
 use crate::shared::env::Env;
 use crate::shared::failure::Failure;
 use libqdevice::base::Protection;
@@ -22,7 +21,6 @@ const NAME: &str = "corosync-qnetd";
 pub(crate) struct Daemon {
     socket: PathBuf,
     database: PathBuf,
-    options: DaemonOptions,
 }
 
 impl Daemon {
@@ -33,21 +31,11 @@ impl Daemon {
         Self {
             socket,
             database: settings.nss_db_dir.into(),
-            options,
         }
     }
 
     pub(crate) fn source(&self) -> Source<'_> {
         Source::at(&self.socket)
-    }
-
-    /// Returns where the server of the database in `dir` listens. That is the default if this
-    /// daemon cannot be that server.
-    pub(super) fn listener_for(&self, dir: &Path) -> Listener {
-        match Listener::of(&self.options) {
-            Ok(listener) if self.uses(dir) => listener,
-            Ok(_) | Err(_) => Listener::default(),
-        }
     }
 
     /// Whether the daemon has its database in `dir`, possibly by another path.
@@ -73,20 +61,11 @@ pub(crate) fn check_database(env: &Env<'_>, operation: &ServerOperation) -> Resu
         }
     }
     let concerns_daemon = match operation {
-        ServerOperation::Move(_)
-        | ServerOperation::Backup(_)
-        | ServerOperation::Restore(_)
-        | ServerOperation::Revoke(_)
-        | ServerOperation::RevokeTokens(_) => true,
+        ServerOperation::Move(_) | ServerOperation::Backup(_) | ServerOperation::Restore(_) => true,
         // Their output shows the database, or a node fails with their result.
-        ServerOperation::Init(_)
-        | ServerOperation::Sign { .. }
-        | ServerOperation::Bundle(_)
-        | ServerOperation::Token(..)
-        | ServerOperation::List(_)
-        | ServerOperation::Check(_)
-        | ServerOperation::RenewServer(_)
-        | ServerOperation::RenewCluster { .. } => false,
+        ServerOperation::Init(_) | ServerOperation::Sign { .. } | ServerOperation::Bundle(_) => {
+            false
+        }
     };
     if !concerns_daemon {
         return Ok(());

@@ -8,18 +8,25 @@ use crate::server::database_dir::owner_of;
 use crate::server::joined::JoinedDir;
 use crate::server::revocation::publish;
 use crate::shared::failure::Failure;
-use crate::shared::inventory::{Entry, from_files, newest};
+use crate::shared::inventory::{Entry, Status, from_files, mark_revoked, newest, read_crls};
 use crate::shared::option_values::cluster_name;
 use chrono::Utc;
-use libqdevice::certs::{DenyList, Identity, LockedDir, SERVER_NICKNAME, Side, read_deny_list};
+use libqdevice::base::Fingerprint;
+use libqdevice::certs::{
+    Crls, DenyList, Filter, Identity, LockedDir, SERVER_NICKNAME, Side, read_deny_list, shell_word,
+};
+use std::collections::BTreeSet;
 use std::fmt;
 use std::path::Path;
+use tool_common::problem::Problem;
 
 /// Additions from a backup. `Display` describes them in whole sentences.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Merged {
     /// Entries of the list of revoked certificates.
     revocations: usize,
+    /// Entries of the revocation lists of `crlutil`.
+    crl_entries: usize,
     /// Descriptions of the certificates that this server has accepted until now.
     locked_out: Vec<String>,
     /// Certificates of clusters and nodes.
@@ -40,6 +47,9 @@ impl fmt::Display for Merged {
             "Revoked fingerprints added from it: {}. Cluster and node certificates added: {}.",
             self.revocations, self.certificates
         )?;
+        if self.crl_entries > 0 {
+            write!(f, " Revoked serial numbers added: {}.", self.crl_entries)?;
+        }
         if !self.locked_out.is_empty() {
             write!(
                 f,
@@ -65,19 +75,53 @@ impl fmt::Display for Merged {
 /// is interrupted.
 pub(super) fn merge(backup: &Path, database: &LockedDir) -> Result<Merged, Failure> {
     let revoked = read_deny_list(backup)?;
-    let mut valid = from_files(database.dir(), Utc::now())?;
-    let denied = read_deny_list(database.dir())?;
-    valid.retain(|entry| !denied.contains(&entry.fingerprint));
+    let mut valid = from_files(database.dir(), &Filter::All, Utc::now())?;
+    let known = valid.iter().map(|entry| entry.fingerprint).collect();
+    mark_revoked(database.dir(), &mut valid)?;
+    valid.retain(|entry| entry.status != Status::Revoked);
+    let crls = read_crls(backup)?;
     let locked_out = valid
         .iter()
-        .filter(|entry| revoked.contains(&entry.fingerprint));
-    Ok(Merged {
+        .filter(|entry| revoked.contains(&entry.fingerprint) || crls.contains(&entry.certificate));
+    let merged = Merged {
         locked_out: locked_out.map(Entry::title).collect(),
         has_invalid_list: revoked.fault(backup).is_some(),
         revocations: add_revocations(&revoked, database)?,
-        certificates: add_certificates(backup, database)?,
+        crl_entries: add_crls(&crls, database)?,
+        certificates: add_certificates(backup, database, &known)?,
         is_renewed: add_server_certificate(backup, database)?,
-    })
+    };
+    check_crls_merged(&crls, database.dir())?;
+    Ok(merged)
+}
+
+/// Stores the revocation lists of `crlutil` that only add entries. Returns the number of new
+/// entries.
+fn add_crls(of_backup: &Crls, database: &LockedDir) -> Result<usize, Failure> {
+    let present = read_crls(database.dir())?;
+    let longer = present.extensions_in(of_backup);
+    let added = longer.missing_from(&present);
+    if added > 0 {
+        database.change(|database| database.import_crls(&longer))?;
+    }
+    Ok(added)
+}
+
+/// Fails if the backup and the database have lists of the same CA, and each has entries that the
+/// other lacks. A database holds only one list per CA.
+fn check_crls_merged(of_backup: &Crls, dir: &Path) -> Result<(), Failure> {
+    if of_backup.missing_from(&read_crls(dir)?) == 0 {
+        return Ok(());
+    }
+    let reason = "The revocation list (CRL) of the backup was not restored, because it lacks entries \
+                  of this arbiter's list. Everything else was restored, but the arbiter still \
+                  accepts certificates that only the backup's list revokes";
+    let fix = format!(
+        "unpack the backup with tar, show its list with crlutil -L -d DIRECTORY -n 'QNet CA', and \
+         add the missing serial numbers with crlutil -M -d {} -n 'QNet CA'",
+        shell_word(&dir.to_string_lossy())
+    );
+    Err(Problem::by_hand(reason, fix).into())
 }
 
 fn add_revocations(of_backup: &DenyList, database: &LockedDir) -> Result<usize, Failure> {
@@ -98,12 +142,14 @@ fn add_revocations(of_backup: &DenyList, database: &LockedDir) -> Result<usize, 
 }
 
 /// Adds the certificates that were signed elsewhere, so that they can be revoked by name.
-fn add_certificates(backup: &Path, database: &LockedDir) -> Result<usize, Failure> {
-    let now = Utc::now();
+fn add_certificates(
+    backup: &Path,
+    database: &LockedDir,
+    known: &BTreeSet<Fingerprint>,
+) -> Result<usize, Failure> {
     let owner = owner_of(database.dir());
-    let known = from_files(database.dir(), now)?;
-    let mut new = from_files(backup, now)?;
-    new.retain(|entry| known.iter().all(|one| one.fingerprint != entry.fingerprint));
+    let mut new = from_files(backup, &Filter::All, Utc::now())?;
+    new.retain(|entry| !known.contains(&entry.fingerprint));
     for Entry {
         node,
         clusters,

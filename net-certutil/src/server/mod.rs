@@ -12,6 +12,7 @@ mod database_dir;
 mod joined;
 pub(crate) mod long_options;
 pub(crate) mod merge;
+mod new_file;
 pub(crate) mod operation;
 pub(crate) mod renewal;
 pub(crate) mod restore;

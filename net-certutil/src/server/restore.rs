@@ -1,17 +1,20 @@
 //! Gives a server the identity in a backup.
 
 use crate::server::archive::{self, Backup, Files};
-use crate::server::backup::{Stopped, check_usable, create};
-use crate::server::ca::{AUTHORITY_FILE, existing_authority};
+use crate::server::backup::{Stopped, check_usable};
+use crate::server::ca::existing_authority;
 use crate::server::database_dir::{self, is_ours, owner_of, server_dir};
 use crate::server::joined::{JoinedDir, make_for};
 use crate::server::merge::{Merged, merge};
+use crate::server::new_file::create;
 use crate::shared::failure::Failure;
 use crate::shared::files::{Owner, lock, open_unlinked};
 use crate::shared::inventory::from_files;
 use crate::shared::other_files::other_file;
 use chrono::Utc;
-use libqdevice::certs::{CertError, Database, FileOwner, LockedDir, certificate_der, shell_word};
+use libqdevice::certs::{
+    AUTHORITY_FILE, CertError, Database, FileOwner, Filter, LockedDir, certificate_der, shell_word,
+};
 use libqdevice::io::durable;
 use rustix::fs::OFlags;
 use std::fs::{self, File};
@@ -67,6 +70,16 @@ fn keep_identity(new: &Path, locked: &LockedDir) -> Result<Merged, Failure> {
 
 /// Puts the unpacked backup in `new` in the place of the database.
 fn replace(new: &Path, dir: &Path) -> io::Result<Restored> {
+    // Only here must the files be on the disk, which takes long for thousands of certificates.
+    for below in [new.join(JoinedDir::NAME), new.to_owned()] {
+        for entry in fs::read_dir(&below)? {
+            let entry = entry?;
+            if entry.file_type()?.is_file() {
+                open_unlinked(&entry.path(), OFlags::empty())?.sync_all()?;
+            }
+        }
+        durable::sync_dir(&below)?;
+    }
     let mut old = None;
     if database_dir::has_files(dir)? {
         database_dir::take_out(dir, old.insert(database_dir::old(dir)))?;
@@ -129,8 +142,6 @@ fn unpack(files: &Files, new: &Path, dir: &Path, owner: Owner) -> Result<(), Fai
     }
     create(&new.join("pkcs11.txt"), &Database::module_list(dir)).map_err(failed)?;
     give(&new.join("pkcs11.txt"), owner.with_mode(0o640)).map_err(failed)?;
-    durable::sync_dir(&joined).map_err(failed)?;
-    durable::sync_dir(new).map_err(failed)?;
     check_usable(new).map_err(|error| {
         // Its remedy would be one for the directory `new`, which is removed.
         Failure::failed(format!("This backup cannot be used by an arbiter: {error}"))
@@ -138,9 +149,7 @@ fn unpack(files: &Files, new: &Path, dir: &Path, owner: Owner) -> Result<(), Fai
 }
 
 fn give(path: &Path, file_owner: FileOwner) -> io::Result<()> {
-    let file = open_unlinked(path, OFlags::empty())?;
-    file_owner.give(&file)?;
-    file.sync_all()
+    file_owner.give(&open_unlinked(path, OFlags::empty())?)
 }
 
 /// Returns whether two databases have the same CA.
@@ -152,7 +161,7 @@ fn same_authority(one: &Path, other: &Path) -> bool {
 /// Fails if the server has already signed certificates. `certificates` names the file without which
 /// `dir` is not a database.
 fn must_be_unused(dir: &Path, certificates: &str) -> Result<(), Failure> {
-    let signed = from_files(dir, Utc::now())?;
+    let signed = from_files(dir, &Filter::All, Utc::now())?;
     let mut clusters: Vec<String> = signed
         .into_iter()
         .flat_map(|entry| entry.clusters)

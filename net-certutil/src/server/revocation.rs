@@ -8,8 +8,8 @@ use crate::shared::option_values::cluster_name;
 use chrono::{DateTime, Utc};
 use libqdevice::base::Fingerprint;
 use libqdevice::certs::{
-    CertError, CertifiedName, Database, DenyList, FileOwner, LockedDir, Role, Side, Staging,
-    issued_by, parse_certificate, read_deny_list, shell_word, twin_fingerprint,
+    CertError, CertifiedName, Database, DenyList, FileOwner, Filter, LockedDir, Role, Side,
+    Staging, issued_by, parse_certificate, read_deny_list, shell_word, twin_fingerprint,
     twin_fingerprint_below,
 };
 use libqdevice::ipc::QnetdJson;
@@ -42,6 +42,16 @@ impl Revocation {
              signed it, or if it is newer than a backup that you have restored here. Revoke such a certificate with \
              --fingerprint: corosync-qdevice-net-certutil --list on its node shows the value."
         })
+    }
+
+    /// Returns the certificates of the database, and at least those files that this may concern.
+    fn candidates(&self, dir: &Path, now: DateTime<Utc>) -> Result<Vec<Entry>, CertError> {
+        let filter = match self {
+            Self::Cluster(cluster) | Self::Node { cluster, .. } => Filter::Name(cluster),
+            Self::Fingerprint(wanted) => Filter::Fingerprint(*wanted),
+            Self::File(_) => Filter::All,
+        };
+        inventory::certificates(dir, Side::Server, &filter, now)
     }
 
     fn cluster(&self) -> Option<&str> {
@@ -87,15 +97,16 @@ impl Revoked {
             .collect()
     }
 
-    /// Warns of certificates that still admit nodes to the cluster. `command` revokes the cluster
-    /// whose name follows it.
-    pub fn warnings(&self, command: &str) -> Vec<String> {
+    /// Warns of certificates that stay valid because their name differs only in case.
+    pub fn warnings(&self) -> Vec<String> {
         let warning = |(name, cluster): &(String, String)| {
             let reason = format!(
                 "Warning: the certificates for \"{name}\" also admit nodes to \"{cluster}\", and stay valid"
             );
             let name = shell_word(name);
-            let fix = format!("{command} {name} (unless another cluster has that name)");
+            let fix = format!(
+                "corosync-qnetd-tool certs revoke {name} (unless another cluster has that name)"
+            );
             Problem::by_hand(reason, fix).to_string()
         };
         self.other_spellings.iter().map(warning).collect()
@@ -109,7 +120,7 @@ pub(super) fn describe_selected(
 ) -> Result<Vec<String>, Failure> {
     Database::existing_files(dir)?;
     let now = Utc::now();
-    let entries = inventory::certificates(dir, Side::Server, now)?;
+    let entries = revocation.candidates(dir, now)?;
     let selected = selected(revocation, dir, &entries, now)?;
     Ok(selected.into_iter().map(|one| one.what).collect())
 }
@@ -119,7 +130,7 @@ pub(super) fn revoke(dir: &Path, revocation: &Revocation) -> Result<Revoked, Fai
     Database::existing_files(dir)?;
     let now = Utc::now();
     let locked = lock(dir)?;
-    let entries = inventory::certificates(dir, Side::Server, now)?;
+    let entries = revocation.candidates(dir, now)?;
     let mut list = read_deny_list(dir)?;
     let before = list.clone();
     let mut revoked = Revoked::default();
@@ -172,7 +183,7 @@ pub(super) fn check_connected(
     if users.is_empty() {
         return Ok(());
     }
-    let recorded = inventory::from_files(dir, Utc::now())?;
+    let recorded = inventory::from_files(dir, &Filter::Name(cluster), Utc::now())?;
     let denied = read_deny_list(dir)?;
     let known: BTreeSet<String> = recorded
         .iter()
@@ -213,7 +224,7 @@ pub(super) fn danger_to_other_nodes(
         return Ok(None);
     };
     let now = Utc::now();
-    let entries = inventory::certificates(dir, Side::Server, now)?;
+    let entries = revocation.candidates(dir, now)?;
     let mut users = users_of_certificates(cluster, daemon);
     let others: Vec<String> = selected(revocation, dir, &entries, now)?
         .iter()

@@ -2,9 +2,9 @@
 //! with a token.
 
 use crate::server::daemon::Daemon;
-use crate::shared::inventory::{Entry, Status};
+use crate::shared::inventory::{Entry, Status, mark_revoked};
 use crate::shared::listing::Listing;
-use libqdevice::certs::{CertError, Phase, Role, Side, read_deny_list};
+use libqdevice::certs::{CertError, Phase, Role, Side};
 use libqdevice::ipc::QnetdJson;
 use libqdevice::report::ClusterList;
 use std::cell::LazyCell;
@@ -22,15 +22,9 @@ pub(crate) fn listing(dir: &Path) -> Result<Listing, CertError> {
 /// every node has its own.
 pub(super) fn mark(dir: &Path, entries: &mut [Entry]) {
     // Another check reports a list that cannot be read.
-    let denied = read_deny_list(dir).ok();
+    let _ = mark_revoked(dir, entries);
     let mut renewed: BTreeMap<Vec<String>, BTreeSet<String>> = BTreeMap::new();
-    for entry in entries.iter_mut() {
-        if denied
-            .as_ref()
-            .is_some_and(|list| list.contains(&entry.fingerprint))
-        {
-            entry.status = Status::Revoked;
-        }
+    for entry in entries.iter() {
         if let (Some(node), Status::ByDate(Phase::Good)) = (&entry.node, entry.status) {
             renewed
                 .entry(entry.clusters.clone())

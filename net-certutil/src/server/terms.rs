@@ -2,6 +2,7 @@
 
 use crate::shared::join_link::{Rules, Terms};
 use libqdevice::base::ClusterName;
+use libqdevice::base::Protection;
 use libqdevice::corosync_conf::CorosyncConf;
 use libqdevice::io::{corosync_conf, ipc_client};
 use libqdevice::ipc::QnetdJson;
@@ -21,6 +22,9 @@ pub(crate) fn of(cluster: &str) -> Terms {
             tie_breaker: report.tie_breaker,
         }),
         connected: nodes.clone().map(|node| node.id).collect(),
+        without_tls: nodes
+            .clone()
+            .any(|node| node.protection == Protection::Plain),
         node_lists: nodes
             .filter(|node| !node.configured.is_empty())
             .map(|node| node.configured.iter().map(|one| one.id).collect())

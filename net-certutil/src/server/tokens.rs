@@ -6,7 +6,7 @@ use crate::server::joined::JoinedDir;
 use crate::server::token_address::{Listener, TokenAddress};
 use crate::shared::failure::Failure;
 use crate::shared::files::lock;
-use crate::shared::inventory::{date, from_files};
+use crate::shared::inventory::{date, of_cluster};
 use crate::shared::option_values::cluster_name;
 use chrono::Utc;
 use libqdevice::certs::{
@@ -33,10 +33,7 @@ pub struct TokenRequest {
 /// Whether the cluster of a token may already have certificates.
 #[derive(Debug, Clone, Copy)]
 pub enum Uniqueness {
-    /// The error proposes `add_command` with the name of the cluster.
-    MustBeNew {
-        add_command: &'static str,
-    },
+    MustBeNew,
     MayBeEnrolled,
 }
 
@@ -57,11 +54,12 @@ impl TokenRequest {
     }
 
     fn check_uniqueness(&self, dir: &Path, name: &CertifiedName) -> Result<(), Failure> {
-        match (self.uniqueness, nodes_of(dir, name)?) {
-            (Uniqueness::MustBeNew { add_command }, Some(nodes)) => {
-                Err(already_known(name, &nodes, add_command))
-            }
-            (Uniqueness::MustBeNew { .. }, None) | (Uniqueness::MayBeEnrolled, _) => Ok(()),
+        let Uniqueness::MustBeNew = self.uniqueness else {
+            return Ok(());
+        };
+        match nodes_of(dir, name)? {
+            Some(nodes) => Err(already_known(name, &nodes)),
+            None => Ok(()),
         }
     }
 }
@@ -82,7 +80,7 @@ pub(super) fn check(
     Ok(())
 }
 
-/// Creates a token, and passes it to `deliver`. Takes it back if that fails.
+/// Creates a token.
 ///
 /// `daemon_user` is the user of the running daemon, who must be able to read the token.
 pub(super) fn issue(
@@ -90,7 +88,6 @@ pub(super) fn issue(
     request: &TokenRequest,
     listener: &Listener,
     daemon_user: Option<u32>,
-    deliver: impl FnOnce(&Issued) -> Result<(), Failure>,
 ) -> Result<Issued, Failure> {
     let name = cluster_name(request.cluster.as_ref())?;
     Database::existing_files(dir)?;
@@ -120,7 +117,7 @@ pub(super) fn issue(
         expires: date(expires),
         warnings,
     };
-    if let Err(failure) = check_readable(dir, daemon_user).and_then(|()| deliver(&issued)) {
+    if let Err(failure) = check_readable(dir, daemon_user) {
         // If this fails too, the token expires unused.
         let _ = joined.write_tokens(&old_tokens);
         return Err(failure);
@@ -177,8 +174,7 @@ pub(super) fn is_enrolled(dir: &Path, cluster: &str) -> Result<bool, Failure> {
 /// Returns the nodes that have joined a cluster. `None` if the server has signed no certificate for
 /// it.
 fn nodes_of(dir: &Path, name: &CertifiedName) -> Result<Option<Vec<String>>, CertError> {
-    let mut known = from_files(dir, Utc::now())?;
-    known.retain(|entry| entry.clusters == [name.as_str()]);
+    let known = of_cluster(dir, name.as_str())?;
     if known.is_empty() {
         return Ok(None);
     }
@@ -210,14 +206,14 @@ pub fn ended_text(cluster: &str, ended: usize) -> String {
 }
 
 /// Returns the error for a cluster name that already has certificates.
-fn already_known(name: &CertifiedName, nodes: &[String], add_command: &str) -> Failure {
+fn already_known(name: &CertifiedName, nodes: &[String]) -> Failure {
     let nodes = match nodes.len() {
         0 => String::new(),
         _ => format!(", with {}", nodes.join(", ")),
     };
     Failure::failed(format!(
         "Cluster \"{name}\" is already enrolled{nodes}. Two clusters must not share a name. If it is the same \
-         cluster, run: {add_command} {}",
+         cluster, run: corosync-qnetd-tool token --add {}",
         shell_word(name.as_str())
     ))
 }

@@ -1,4 +1,4 @@
-//! `--check`: parts common to server and node.
+//! Checks of a database that are common to server and node.
 
 use crate::shared::findings::{Findings, capitalized};
 use crate::shared::inventory::{Entry, Location, Status, date};

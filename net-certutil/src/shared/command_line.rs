@@ -33,7 +33,7 @@ pub(crate) type Deferred<T> = Result<T, Failure>;
 /// The options of a command line. Of several with one name, the last one counts.
 pub(crate) struct Options {
     given: Vec<Given>,
-    /// Server and nodes of a quick start, or servers of `--configure`.
+    /// Server and nodes of a quick start.
     pub(crate) hosts: Vec<OsString>,
 }
 
@@ -115,8 +115,7 @@ pub(crate) fn read<Operation>(
     if !is_of_scripts && !is(last, "list") && !is(last, "check") {
         check_slips(program, last, &given)?;
     }
-    let joins = others.iter().any(|other| is(other, "join"));
-    let takes_hosts = last.letter == 'Q' || is(last, "configure") && !joins;
+    let takes_hosts = last.letter == 'Q';
     for option in &mut given {
         complete_token(option);
     }
@@ -150,8 +149,7 @@ fn is(given: &Given, name: &str) -> bool {
 /// nothing.
 fn check_single(last: &Given, others: &[&Given]) -> Result<(), Failure> {
     let joins = is(last, "join") || others.iter().any(|other| is(other, "join"));
-    let is_part =
-        |given: &Given| is(given, "join") || is(given, "configure") || joins && is(given, "renew");
+    let is_part = |given: &Given| is(given, "join") || joins && is(given, "renew");
     let is_second = |other: &&&Given| {
         let reads = is(other, "list") || is(other, "check");
         other.long != last.long && !reads && !(is_part(other) && is_part(last))
@@ -193,7 +191,7 @@ mod tests {
     use crate::node::operation::NodeOperation;
     use crate::node::quick_start::QuickStartOptions;
     use crate::server::operation::ServerOperation;
-    use crate::{Revocation, node_command, server_command};
+    use crate::{node_command, server_command};
     use libqdevice::certs::Side;
 
     fn parse<Operation>(
@@ -214,33 +212,18 @@ mod tests {
     }
 
     #[test]
-    fn parses_fingerprint_with_capitals_and_colons() {
-        let written = "AB:".repeat(31) + "AB";
-        let Ok(Invocation::Run { operation, .. }) =
-            server(&["--revoke", "--fingerprint", &written])
-        else {
-            panic!();
-        };
-        let ServerOperation::Revoke(Ok(Revocation::Fingerprint(parsed))) = operation else {
-            panic!("{operation:?}");
-        };
-        assert_eq!(parsed.0, [0xab; 32]);
-    }
-
-    #[test]
     fn rejects_words_without_option() {
         for args in [
-            &["--token", "-n", "my", "cluster", "--uses", "2"][..],
+            &["--bundle", "-n", "my", "cluster", "--database", "/x"][..],
             &["--bundle", "-n", "my", "cluster"],
-            &["--revoke", "-n", "my", "cluster"],
         ] {
             let text = "Invalid command line: the argument 'cluster' does not belong to any option. If it is part of the value \
                 of -n, use quotes: -n 'my cluster'";
             assert_eq!(server(args).unwrap_err(), Failure::usage(text), "{args:?}");
         }
-        assert!(server(&["--list", "c"]).is_err());
-        assert!(server(&["--list", ""]).is_ok());
-        assert!(node(&["--join", "x", "--configure", "host"]).is_err());
+        assert!(node(&["--list", "c"]).is_err());
+        assert!(node(&["--list", ""]).is_ok());
+        assert!(node(&["--join", "x", "--renew", "host"]).is_err());
     }
 
     #[test]
@@ -261,65 +244,45 @@ mod tests {
 
     #[test]
     fn options_can_follow_hosts() {
-        for args in [
-            &["-Q", "-n", "c", "a", "b", "--database", "/x"][..],
-            &["--configure", "a", "b", "--database", "/x"],
-        ] {
-            let Ok(Invocation::Run {
-                operation,
-                database,
-                ..
-            }) = node(args)
-            else {
-                panic!("{args:?}");
-            };
-            let (NodeOperation::QuickStart(QuickStartOptions { hosts, .. })
-            | NodeOperation::Configure(hosts)) = operation
-            else {
-                panic!("{operation:?}");
-            };
-            assert_eq!(hosts, ["a", "b"]);
-            assert_eq!(database, Some("/x".into()));
-        }
+        let args = ["-Q", "-n", "c", "a", "b", "--database", "/x"];
+        let Ok(Invocation::Run {
+            operation: NodeOperation::QuickStart(QuickStartOptions { hosts, .. }),
+            database,
+            ..
+        }) = node(&args)
+        else {
+            panic!();
+        };
+        assert_eq!(hosts, ["a", "b"]);
+        assert_eq!(database, Some("/x".into()));
     }
 
     #[test]
     fn second_operation_is_never_dropped() {
         for args in [
-            &["--revoke", "-n", "c", "--list"][..],
-            &["-i", "--token", "-n", "c"],
-            &["--renew", "-s"],
+            &["--bundle", "-n", "c", "--backup", "x"][..],
+            &["-i", "--bundle", "-n", "c"],
+            &["--move", "x", "-s"],
         ] {
             let text = server(args).unwrap_err().lines(Side::Server);
             assert!(text[0].contains("cannot be used together"), "{text:?}");
         }
+        assert!(server(&["-i", "-s"]).is_ok());
         for args in [
-            &["-i", "-s"][..],
-            &["--list", "--check"],
+            &["--list", "--check"][..],
             &["--list", "--list"],
-        ] {
-            assert!(server(args).is_ok(), "{args:?}");
-        }
-        assert!(node(&["--join", "x", "--configure"]).is_ok());
-        for args in [
-            &["--renew", "--join", "x"][..],
-            &["--join", "x", "--configure", "--renew"],
+            &["--renew", "--join", "x"],
+            &["--join", "x", "--renew"],
         ] {
             assert!(node(args).is_ok(), "{args:?}");
         }
-        assert!(node(&["--renew", "--configure"]).is_err());
+        assert!(node(&["--renew", "-r"]).is_err());
     }
 
     #[test]
     fn slips_change_nothing() {
         for (args, words) in [
-            (&["--revoke", "-n", "c", "--node", " "][..], "is empty"),
-            (&["--revoke", "-n", "c", "-c", ""], "is empty"),
-            (&["--renew", "-n", ""], "is empty"),
-            (
-                &["--revoke", "-n", "c", "--node", "a", "--node", "b"],
-                "twice",
-            ),
+            (&["--bundle", "-n", " "][..], "is empty"),
             (&["--move", "--dry-run"], "needs a file"),
             (&["--move", "-h"], "needs a file"),
             (&["--move", "file", "-n", "c"], "whole arbiter"),
@@ -334,7 +297,7 @@ mod tests {
 
     #[test]
     fn token_can_have_blanks() {
-        let Ok(Invocation::Run { operation, .. }) = node(&["--join", "h/ab", "cd", "--configure"])
+        let Ok(Invocation::Run { operation, .. }) = node(&["--join", "h/ab", "cd", "--renew"])
         else {
             panic!();
         };
@@ -350,26 +313,14 @@ mod tests {
             ),
             (
                 &["-i", "--days", "1"],
-                "Option --days is only valid with -s and --renew",
-            ),
-            (
-                &["-i", "--json"],
-                "Option --json is only valid with --list, --check and --token",
-            ),
-            (
-                &["-s", "--ttl", "2h"],
-                "Option --ttl is only valid with --token and --renew -n",
-            ),
-            (
-                &["--token", "--ttl", "2w"],
-                "The lifetime must be a duration such as 30m, 1h or 2d, and at most 30d",
+                "Option --days is only valid with -s",
             ),
             (
                 &["-i", "--key-type", "dsa"],
-                "The key type must be one of rsa3072, rsa2048, rsa4096, p256",
+                "The key type must be one of p256, rsa2048, rsa3072, rsa4096",
             ),
             (
-                &["--renew", "--days", "0"],
+                &["-s", "--days", "0"],
                 "The number of days must be from 1 to 36525",
             ),
         ] {

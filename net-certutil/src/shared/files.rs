@@ -39,7 +39,8 @@ pub(crate) fn open_unlinked(path: &Path, kind: OFlags) -> io::Result<File> {
 /// Reads a file.
 pub(crate) fn read(file: &Path) -> Result<Vec<u8>, CertError> {
     let failed = |error: io::Error| CertError::file(file, error);
-    let mut bytes = Vec::new();
+    // Without a capacity, even a small certificate takes seven system calls.
+    let mut bytes = Vec::with_capacity(4096);
     let opened = File::open(file).map_err(failed)?;
     opened
         .take(MAX_SIZE)

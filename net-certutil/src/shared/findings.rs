@@ -4,13 +4,13 @@ use crate::shared::listing::{SCHEMA, side_name};
 use libqdevice::certs::{CertError, Side};
 use libqdevice::report::Code;
 use libqdevice::report::checks::{self, Finding};
-use libqdevice::report::fix::by_hand;
+use libqdevice::report::fix::{Fix, by_hand};
 use serde::Serialize;
 use std::path::Path;
 
 pub(crate) use libqdevice::report::checks::Severity;
 
-/// Results of `--check`, in the order of the checks.
+/// Results of the checks of a database, in their order.
 #[derive(Debug)]
 pub(crate) struct Findings {
     side: Side,
@@ -52,11 +52,18 @@ impl Findings {
     }
 
     pub(crate) fn warning(&mut self, code: Code, text: impl Into<String>, fix: impl Into<String>) {
-        self.found.push(Finding::warning(code, text, by_hand(fix)));
+        self.found.push(Finding::warning(code, text, run(fix)));
     }
 
     pub(crate) fn error(&mut self, code: Code, text: impl Into<String>, fix: impl Into<String>) {
-        self.found.push(Finding::error(code, text, by_hand(fix)));
+        self.found.push(Finding::error(code, text, run(fix)));
+    }
+
+    /// Adds an error whose fix is more than one command.
+    pub(crate) fn failed_with_advice(&mut self, error: &CertError, advice: &str) {
+        let text = capitalized(&error.to_string());
+        self.found
+            .push(Finding::error(code_of(error), text, by_hand(advice)));
     }
 
     /// Adds an error, with the command that fixes it if there is one.
@@ -65,7 +72,7 @@ impl Findings {
             severity: Severity::Error,
             code: code_of(error),
             text: capitalized(&error.to_string()),
-            remedy: error.remedy(self.side).map(by_hand),
+            remedy: error.remedy(self.side).map(run),
         });
     }
 
@@ -95,7 +102,13 @@ impl Findings {
     /// Prints all results. Returns the exit status.
     pub(crate) fn show(self, env: &mut Env<'_>, format: Format) -> u8 {
         let side = self.side;
-        let found = self.into_list(env);
+        let mut found = self.into_list(env);
+        // `--check` prints bare commands.
+        for remedy in found.iter_mut().filter_map(|one| one.remedy.as_mut()) {
+            if let Some(command) = remedy.strip_prefix("run ") {
+                *remedy = by_hand(command);
+            }
+        }
         let result = checks::worst(&found);
         match format {
             Format::Json => env.print_json(&Report {
@@ -113,6 +126,10 @@ impl Findings {
         }
         result as u8
     }
+}
+
+fn run(command: impl Into<String>) -> Fix {
+    by_hand(format!("run {}", command.into()))
 }
 
 #[expect(

@@ -5,12 +5,13 @@ use crate::shared::files;
 use chrono::{DateTime, Utc};
 use libqdevice::base::{Fingerprint, is_unprintable};
 use libqdevice::certs::{
-    AUTHORITY_NICKNAME, Access, CLUSTER_NICKNAME, CertError, Database, Description, Identity,
-    Phase, Role, SERVER_NICKNAME, Side, Stored, certified_names, fingerprint, issued_by,
-    parse_certificate, read_deny_list,
+    AUTHORITY_NICKNAME, Access, CLUSTER_NICKNAME, CertError, Crls, Database, Description, Filter,
+    Identity, Phase, Role, SERVER_NICKNAME, Side, Stored, certified_names, fingerprint,
+    fingerprints_in, issued_by, parse_certificate, read_deny_list,
 };
 use openssl::pkey::{HasPublic, PKeyRef};
 use openssl::x509::{X509, X509Ref};
+use std::collections::BTreeMap;
 use std::io::ErrorKind;
 use std::path::Path;
 
@@ -139,10 +140,12 @@ pub(crate) fn names(certificate: &X509Ref) -> Vec<String> {
         .collect()
 }
 
-/// Returns all certificates in the database. On the server, also returns those it has signed.
+/// Returns all certificates in the database. On the server, also returns those it has signed,
+/// if they pass the filter.
 pub(crate) fn certificates(
     dir: &Path,
     side: Side,
+    filter: &Filter<'_>,
     now: DateTime<Utc>,
 ) -> Result<Vec<Entry>, CertError> {
     let mut entries = from_database(dir, now)?;
@@ -151,61 +154,123 @@ pub(crate) fn certificates(
         entry.in_use = used_by_daemon.as_ref() == Some(&entry.fingerprint);
     }
     if side == Side::Server {
-        entries.extend(from_files(dir, now)?);
-        let denied = read_deny_list(dir)?;
-        for entry in &mut entries {
-            if denied.contains(&entry.fingerprint) {
-                entry.status = Status::Revoked;
-            }
-        }
+        entries.extend(from_files(dir, filter, now)?);
+        mark_revoked(dir, &mut entries)?;
     }
     Ok(entries)
 }
 
+/// Marks the certificates that are on the server's deny list, or in a revocation list of its
+/// database.
+pub(crate) fn mark_revoked(dir: &Path, entries: &mut [Entry]) -> Result<(), CertError> {
+    let denied = read_deny_list(dir)?;
+    let crls = read_crls(dir)?;
+    for entry in entries {
+        let is_in_crl = entry.role == Role::Cluster && crls.contains(&entry.certificate);
+        if is_in_crl || denied.contains(&entry.fingerprint) {
+            entry.status = Status::Revoked;
+        }
+    }
+    Ok(())
+}
+
+/// Returns the revocation lists that `crlutil` has stored in a database.
+pub(crate) fn read_crls(dir: &Path) -> Result<Crls, CertError> {
+    Database::open(dir, Access::Read)?.crls()
+}
+
 /// Returns the certificates that this server has signed for clusters and nodes, if their files
-/// still exist.
+/// still exist and pass the filter.
 ///
 /// The latest certificate of a cluster is in `cluster-NAME.crt`. Every other certificate has its
 /// own file.
-pub(crate) fn from_files(dir: &Path, now: DateTime<Utc>) -> Result<Vec<Entry>, CertError> {
+pub(crate) fn from_files(
+    dir: &Path,
+    filter: &Filter<'_>,
+    now: DateTime<Utc>,
+) -> Result<Vec<Entry>, CertError> {
+    let read = |names: Vec<String>| {
+        let entries = names
+            .into_iter()
+            .filter_map(|name| from_file(dir, name, filter, now));
+        entries.collect::<Result<Vec<_>, _>>()
+    };
+    let mut entries = read(files_of_clusters(dir)?)?;
+    let mut of_nodes = read(files_of_nodes(dir)?)?;
+    of_nodes.sort_by_cached_key(|entry| (entry.clusters.clone(), entry.description.begin));
+    entries.append(&mut of_nodes);
+    Ok(entries)
+}
+
+/// Returns the certificates that this server has signed for exactly this name.
+pub(crate) fn of_cluster(dir: &Path, name: &str) -> Result<Vec<Entry>, CertError> {
+    let mut entries = from_files(dir, &Filter::Name(name), Utc::now())?;
+    entries.retain(|entry| entry.clusters == [name]);
+    Ok(entries)
+}
+
+/// Whether this server has signed a certificate for any cluster.
+pub(crate) fn has_clusters(dir: &Path) -> Result<bool, CertError> {
+    for name in [files_of_clusters(dir)?, files_of_nodes(dir)?].concat() {
+        let entry = from_file(dir, name, &Filter::All, Utc::now()).transpose()?;
+        if entry.is_some_and(|entry| !entry.clusters.is_empty()) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+/// Returns the fingerprints of the certificates issued to single nodes, with the name of the node.
+pub(crate) fn owners(dir: &Path) -> Result<BTreeMap<Fingerprint, String>, CertError> {
+    let owner = |name: String| {
+        let bytes = files::read(&dir.join(name)).ok()?;
+        Some((*fingerprints_in(&bytes).first()?, node_of(&bytes)?))
+    };
+    Ok(files_of_nodes(dir)?.into_iter().filter_map(owner).collect())
+}
+
+fn files_of_clusters(dir: &Path) -> Result<Vec<String>, CertError> {
     let mut names = files::names_in(dir).map_err(|error| CertError::file(dir, error))?;
     names.retain(|name| name.starts_with("cluster-") || name.starts_with(REPLACED));
     names.retain(|name| name.strip_suffix(".crt").is_some());
     names.sort();
-    let mut entries = Vec::new();
-    for name in names {
-        // Skips other files. The scripts leave empty files when they fail.
-        if let Ok(certificate) = files::read_as(&dir.join(&name), parse_certificate) {
-            let location = Location::File(name);
-            entries.push(Entry::of(Role::Cluster, location, &certificate, now)?);
-        }
-    }
-    entries.extend(from_nodes(dir, now)?);
-    Ok(entries)
+    Ok(names)
 }
 
-/// Returns the certificates issued to single nodes. `database` is the server's database.
-pub(crate) fn from_nodes(database: &Path, now: DateTime<Utc>) -> Result<Vec<Entry>, CertError> {
+/// Returns the paths of the files in the directory [`JOINED`], relative to the database.
+fn files_of_nodes(database: &Path) -> Result<Vec<String>, CertError> {
     let dir = database.join(JOINED);
-    let names = match files::names_in(&dir) {
+    let mut names = match files::names_in(&dir) {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
         names => names.map_err(|error| CertError::file(&dir, error))?,
     };
-    let mut entries = Vec::new();
-    for name in names.iter().filter(|name| name.starts_with(JOINED_FILE)) {
-        let Ok(bytes) = files::read(&dir.join(name)) else {
-            continue;
-        };
-        let Ok(certificate) = parse_certificate(&bytes) else {
-            continue;
-        };
-        let location = Location::File(format!("{JOINED}/{name}"));
-        let mut entry = Entry::of(Role::Cluster, location, &certificate, now)?;
-        entry.node = node_of(&bytes);
-        entries.push(entry);
+    names.retain(|name| name.starts_with(JOINED_FILE));
+    Ok(names
+        .iter()
+        .map(|name| format!("{JOINED}/{name}"))
+        .collect())
+}
+
+/// Reads the file with this path below `dir`. `None` if it does not pass the filter, or is not a
+/// certificate: the scripts leave empty files when they fail.
+fn from_file(
+    dir: &Path,
+    name: String,
+    filter: &Filter<'_>,
+    now: DateTime<Utc>,
+) -> Option<Result<Entry, CertError>> {
+    let bytes = files::read(&dir.join(&name)).ok()?;
+    if !filter.passes(&bytes) {
+        return None;
     }
-    entries.sort_by_key(|entry| (entry.clusters.clone(), entry.description.begin));
-    Ok(entries)
+    let certificate = parse_certificate(&bytes).ok()?;
+    let node = if name.starts_with(JOINED) {
+        node_of(&bytes)
+    } else {
+        None
+    };
+    let entry = Entry::of(Role::Cluster, Location::File(name), &certificate, now);
+    Some(entry.map(|entry| Entry { node, ..entry }))
 }
 
 /// Returns the name of the node in the first line of a file.
@@ -221,7 +286,31 @@ pub(crate) fn must_not_be_revoked<T: HasPublic>(
     key: &PKeyRef<T>,
     now: DateTime<Utc>,
 ) -> Result<(), Failure> {
-    let entries = certificates(dir, Side::Server, now)?;
+    let entries = certificates(dir, Side::Server, &Filter::key(key), now)?;
+    must_not_be_revoked_in(&entries, key)
+}
+
+/// Like [`must_not_be_revoked`], for a certificate of which the server may have no record.
+pub(crate) fn must_be_renewable(
+    dir: &Path,
+    certificate: &X509Ref,
+    now: DateTime<Utc>,
+) -> Result<(), Failure> {
+    let key = certificate
+        .public_key()
+        .map_err(|_| CertError::Unsupported("the key of the certificate"))?;
+    must_not_be_revoked(dir, &key, now)?;
+    let location = Location::File(String::new());
+    let mut given = [Entry::of(Role::Cluster, location, certificate, now)?];
+    mark_revoked(dir, &mut given)?;
+    must_not_be_revoked_in(&given, &key)
+}
+
+/// Like [`must_not_be_revoked`], for a caller that has read the [`certificates`].
+pub(crate) fn must_not_be_revoked_in<T: HasPublic>(
+    entries: &[Entry],
+    key: &PKeyRef<T>,
+) -> Result<(), Failure> {
     let revoked = entries.iter().find(|entry| {
         let public = entry.certificate.public_key();
         entry.status == Status::Revoked && public.is_ok_and(|public| public.public_eq(key))

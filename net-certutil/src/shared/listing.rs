@@ -1,10 +1,10 @@
-//! `--list`: prints all certificates of this host.
+//! `--list` and `certs list`: all certificates of this host.
 
 use crate::shared::command_line::Format;
 use crate::shared::env::Env;
 use crate::shared::inventory::{self, Entry, Location, Status, date};
 use chrono::{DateTime, Utc};
-use libqdevice::certs::{CertError, Phase, Role, Side, renewal_command, with_database};
+use libqdevice::certs::{CertError, Filter, Phase, Role, Side, renewal_command, with_database};
 use serde::{Serialize, Serializer};
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -22,7 +22,7 @@ impl Listing {
     pub(crate) fn read(dir: &Path, side: Side) -> Result<Self, CertError> {
         let now = Utc::now();
         Ok(Self {
-            entries: inventory::certificates(dir, side, now)?,
+            entries: inventory::certificates(dir, side, &Filter::All, now)?,
             dir: dir.to_owned(),
             side,
             now,

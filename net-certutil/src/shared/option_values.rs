@@ -1,7 +1,7 @@
 //! Parsers for the values of command line options.
 
 use crate::shared::failure::Failure;
-use chrono::Days;
+pub use chrono::Days;
 use libqdevice::base::Fingerprint;
 use libqdevice::certs::{CertError, CertifiedName, KeyKind, parse_address};
 use libqdevice::io::options::Given;
@@ -31,10 +31,6 @@ pub(super) fn check_value(Given { long, value, .. }: &Given) -> Result<(), Failu
     match long.as_deref() {
         Some("key-type") => parse(value, key_kind).map(drop),
         Some("days") => parse(value, days).map(drop),
-        Some("host") => parse(value, host).map(drop),
-        Some("ttl") => parse(value, ttl).map(drop),
-        Some("uses") => parse(value, uses).map(drop),
-        Some("fingerprint") => parse(value, fingerprint).map(drop),
         Some("database") => directory(value).map(drop),
         Some(_) | None => Ok(()),
     }
@@ -81,7 +77,7 @@ pub(crate) fn key_kind(text: &str) -> Result<KeyKind, String> {
     KeyKind::named(text.trim()).ok_or_else(|| format!("The key type must be one of {names}"))
 }
 
-pub(crate) fn days(text: &str) -> Result<Days, String> {
+pub fn days(text: &str) -> Result<Days, String> {
     match text.trim().parse() {
         Ok(days @ 1..=MOST_DAYS) => Ok(Days::new(days)),
         _ => Err(format!("The number of days must be from 1 to {MOST_DAYS}")),
@@ -92,12 +88,7 @@ pub(crate) fn days(text: &str) -> Result<Days, String> {
 const MOST_DAYS: u64 = 36525;
 
 pub fn host(text: &str) -> Result<(String, u16), String> {
-    address(text).map(|(host, port)| (host, port.unwrap_or(5403)))
-}
-
-/// Like [`host`], but returns a port only if the value has one.
-pub(crate) fn address(text: &str) -> Result<(String, Option<u16>), String> {
-    let address = parse_address(text.trim());
+    let address = parse_address(text.trim()).map(|(host, port)| (host, port.unwrap_or(5403)));
     address.ok_or_else(|| "The address must be HOST, HOST:PORT or [IPV6]:PORT".to_owned())
 }
 
@@ -129,19 +120,30 @@ pub fn uses(text: &str) -> Result<u32, String> {
     }
 }
 
-/// Default lifetime of a token.
-pub(crate) const DEFAULT_TTL: Duration = Duration::from_secs(60 * 60);
-
 /// Longest lifetime of a token.
 const MOST_TTL_SECONDS: u64 = 30 * 24 * 60 * 60;
-
-/// Default number of nodes that can use a token.
-pub(crate) const DEFAULT_USES: u32 = 16;
 
 /// Largest number of nodes that can use a token.
 const MOST_USES: u32 = 1000;
 
 pub fn fingerprint(text: &str) -> Result<Fingerprint, String> {
-    let rule = "The fingerprint must be the SHA-256 hash of a certificate, as shown by --list";
+    let rule = "The fingerprint must be the SHA-256 hash of a certificate, as shown by certs list";
     text.parse().map_err(|_| rule.to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn parses_fingerprint_with_capitals_and_colons() {
+        let written = "AB:".repeat(31) + "AB";
+        assert_eq!(fingerprint(&written).unwrap().0, [0xab; 32]);
+    }
+
+    #[test]
+    fn limits_lifetime_of_token() {
+        assert_eq!(ttl("30d"), Ok(Duration::from_secs(MOST_TTL_SECONDS)));
+        assert!(ttl("31d").is_err() && ttl("2w").is_err());
+    }
 }

@@ -7,30 +7,15 @@ use libqdevice::io::options::{Given, flag, script, valued, valued_word, word};
 /// Returns the options of `corosync-qnetd-certutil`.
 #[must_use]
 pub fn server_command() -> Command {
-    let about = "Creates, renews and revokes the certificates of corosync-qnetd and its clusters.";
+    let about = "Creates the certificates of corosync-qnetd, and signs those of its clusters.";
     script("corosync-qnetd-certutil", about)
         .after_help(SERVER_EXAMPLES)
         .next_help_heading(OPERATIONS)
         .arg(flag("i", "Create the CA and the arbiter's certificate"))
         .arg(flag("s", "Sign a cluster's request (with -c and -n)"))
         .arg(word(
-            "token",
-            "Print a command that enrols a node (with -n)",
-        ))
-        .arg(word("revoke-tokens", "Revoke all tokens of a cluster (-n)"))
-        .arg(word(
             "bundle",
             "Print text to paste on nodes to enrol them (with -n)",
-        ))
-        .arg(word("list", "List all certificates"))
-        .arg(word("check", "Check for problems and suggest fixes"))
-        .arg(word(
-            "renew",
-            "Renew the arbiter's or a cluster's (-n) certificate",
-        ))
-        .arg(word(
-            "revoke",
-            "Revoke certificates (-n, -c or --fingerprint)",
         ))
         .arg(valued_word(
             "backup",
@@ -47,58 +32,22 @@ pub fn server_command() -> Command {
             "file",
             "Back up the identity and stop permanently",
         ))
-        .next_help_heading("Tokens")
-        .arg(word("add", "Allow a cluster that is already enrolled"))
-        .arg(valued_word(
-            "host",
-            "host[:port]",
-            "Address at which nodes reach this arbiter",
-        ))
-        .arg(valued_word(
-            "ttl",
-            "time",
-            "Lifetime, such as 30m or 2d. Default: 1h",
-        ))
-        .arg(valued_word(
-            "uses",
-            "number",
-            "Maximum number of nodes. Default: 16",
-        ))
         .next_help_heading("Certificates")
-        .arg(valued(
-            "c",
-            "certificate",
-            "Request to sign, or certificate to renew or revoke",
-        ))
+        .arg(valued("c", "certificate", "Request to sign"))
         .arg(valued("n", "cluster_name", "Name of the cluster"))
         .arg(valued_word(
-            "node",
-            "name",
-            "Revoke only the certificates of this node (with -n)",
-        ))
-        .arg(valued_word(
-            "fingerprint",
-            "sha256",
-            "Certificate to revoke, as shown by --list",
-        ))
-        .arg(valued_word(
             "days",
             "days",
-            "Lifetime (with -s and --renew). Default: 100 years",
+            "Lifetime (with -s). Default: 100 years",
         ))
         .arg(valued_word(
             "key-type",
             "type",
-            "With -i: rsa3072 (default), rsa2048, rsa4096, p256",
+            "Both keys of -i: p256, rsa2048, rsa3072, rsa4096",
         ))
         .next_help_heading("Database")
         .arg(valued_word("database", "directory", DATABASE))
         .arg(flag("G", "Do not make new files group-writable"))
-        .next_help_heading("Output")
-        .arg(word(
-            "json",
-            "Print JSON (with --list, --check and --token)",
-        ))
         .next_help_heading("Help")
         .args(help_options())
 }
@@ -114,10 +63,6 @@ pub fn node_command() -> Command {
             "join",
             "token",
             "Join using a token (- for standard input)",
-        ))
-        .arg(word(
-            "configure",
-            "Add the device to corosync.conf (--join, or hosts)",
         ))
         .arg(flag("Q", "Quick start: enrol all hosts over ssh (with -n)"))
         .arg(flag("i", "Create the node's database (with -c)"))
@@ -146,7 +91,7 @@ pub fn node_command() -> Command {
         .arg(valued_word(
             "key-type",
             "type",
-            "New keys: rsa3072 (default), rsa2048, rsa4096, p256",
+            "New keys: p256 (default), rsa2048, rsa3072, rsa4096",
         ))
         .next_help_heading("Database")
         .arg(valued_word("database", "directory", DATABASE))
@@ -182,21 +127,19 @@ const DATABASE: &str = "Use the database in this directory";
 const SERVER_EXAMPLES: &str = "\
 # Create the CA and the arbiter's certificate, once
 corosync-qnetd-certutil -i
-# Print a command to run on each node of a cluster
-corosync-qnetd-certutil --token -n CLUSTER
-# Renew the certificates of a cluster. This prints the next step
-corosync-qnetd-certutil --renew -n CLUSTER
-# Revoke the certificate of a node that was removed or stolen
-corosync-qnetd-certutil --revoke -n CLUSTER --node NODE";
+# Print text that enrols a node when it is pasted into a root shell there
+corosync-qnetd-certutil --bundle -n CLUSTER
+# Back up the arbiter's keys and certificates
+corosync-qnetd-certutil --backup qnetd.tar";
 
 const NODE_EXAMPLES: &str = "\
-# Enrol this node with the command that --token prints on the arbiter host
-corosync-qdevice-net-certutil --join TOKEN --configure
+# Enrol this node with a token that corosync-qnetd-tool token prints
+corosync-qdevice-net-certutil --join TOKEN
 # Enrol the arbiter and all nodes over ssh
 corosync-qdevice-net-certutil -Q -n CLUSTER qnetd.example.org node1 node2
 # Re-enrol a node that was set up for another arbiter or cluster
 corosync-qdevice-net-certutil -Q --replace -n CLUSTER qnetd.example.org node1
-# Renew the certificate and key, as instructed by --renew on the arbiter
+# Renew the certificate with a token from corosync-qnetd-tool certs renew
 corosync-qdevice-net-certutil --join TOKEN --renew
 # Replace a key that the nodes share. This prints the next steps
 corosync-qdevice-net-certutil --renew

@@ -14,13 +14,12 @@ pub(super) fn check_slips(
     given: &[Given],
 ) -> Result<(), Failure> {
     let operation = operation.name();
-    for (position, option) in given.iter().enumerate() {
+    for option in given {
         let name = option.name();
         let value = option.value.to_string_lossy();
         let is_one_of = |names: &[&str]| names.contains(&name.as_str());
         let slip = if takes_value(program, option) && value.trim().is_empty() {
-            // As from a shell variable that is not set. Without its value, an option would select
-            // everything.
+            // As from a shell variable that is not set.
             format!("The value of {name} is empty")
         } else if is_one_of(&FILE_OPTIONS) && value.len() > 1 && value.starts_with('-') {
             format!(
@@ -29,13 +28,6 @@ pub(super) fn check_slips(
         } else if is_one_of(&["-n", "-c"]) && ["--move", "--restore"].contains(&operation.as_str())
         {
             format!("{operation} applies to the whole arbiter, so it does not take {name}")
-        } else if operation == "--revoke"
-            && is_one_of(&["-n", "-c", "--node", "--fingerprint"])
-            && given[..position]
-                .iter()
-                .any(|earlier| earlier.name() == name && earlier.value != option.value)
-        {
-            format!("Option {name} was given twice. Run --revoke once for each value")
         } else {
             continue;
         };

@@ -1,6 +1,7 @@
 //! A running server that nodes can join.
 
 use crate::host::{Host, OURS, RunResult};
+use libqdevice::corosync_conf::CorosyncConf;
 use std::net::SocketAddr;
 use std::path::Path;
 use std::time::Duration;
@@ -43,13 +44,29 @@ impl Arbiter {
     /// Creates a token and returns it.
     pub(crate) fn token(&self, args: &[&str]) -> String {
         let address = self.address.to_string();
-        let args = [&["--token", "-n", "c", "--host", &address][..], args].concat();
-        let line = self.host.run_ok(OURS.server, &args);
-        let token = line
-            .trim()
-            .strip_prefix("corosync-qdevice-net-certutil --join ");
-        token.unwrap().to_owned()
+        let args = [&["token", "c", "--host", &address][..], args].concat();
+        let output = self.host.tool_ok(&args);
+        output.split_whitespace().last().unwrap().to_owned()
     }
+}
+
+pub(crate) const WITHOUT_DEVICE: &str =
+    "totem {\n cluster_name: c\n}\nquorum {\n provider: corosync_votequorum\n}\n";
+
+/// Writes a `corosync.conf` with these arbiters, and checks that all of them accept the node.
+#[track_caller]
+pub(crate) fn assert_accepted(node: &Host, arbiters: &[&Arbiter]) {
+    let hosts: Vec<String> = arbiters
+        .iter()
+        .map(|one| one.address.ip().to_string())
+        .collect();
+    let mut conf = CorosyncConf::parse(WITHOUT_DEVICE.as_bytes());
+    conf.add_device(&hosts.join(","), arbiters[0].address.port())
+        .unwrap();
+    std::fs::write(node.path("corosync.conf"), conf.bytes()).unwrap();
+    let checked = node.run_ok(OURS.node, &["--check"]);
+    let accepting = checked.matches("accepts this node's certificate").count();
+    assert_eq!(accepting, arbiters.len(), "{checked}");
 }
 
 pub(crate) fn pause() {

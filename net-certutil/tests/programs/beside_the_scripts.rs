@@ -331,5 +331,8 @@ fn enrols_without_other_programs() {
     host.run_ok("sh", &["-c", &line]);
     // The default without `--key-type`.
     let listed = host.run_ok(node, &["--list"]);
-    assert!(listed.contains("RSA, 3072 bits"), "{listed}");
+    assert!(
+        listed.contains("P-256") && !listed.contains("RSA"),
+        "{listed}"
+    );
 }

@@ -48,11 +48,11 @@ fn text_enrols_nodes_of_either_make() {
             "{again:?}"
         );
     }
-    let listed = server.run_ok(OURS.server, &["--list"]);
+    let listed = server.tool_ok(&["certs", "list"]);
     assert!(listed.contains("Node:        bundle"), "{listed}");
-    let revoked = server.run_ok(OURS.server, &["--revoke", "-n", "c"]);
+    let revoked = server.tool_ok(&["certs", "revoke", "--yes", "c"]);
     assert!(
-        revoked.starts_with("Revoked: the certificate of node bundle"),
+        revoked.contains("\nRevoked: the certificate of node bundle"),
         "{revoked}"
     );
 }

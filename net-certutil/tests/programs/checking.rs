@@ -2,7 +2,8 @@
 //! real server.
 
 use crate::host::{
-    AUTHORITY, Host, NICKNAME, NODE_DB, OURS, REQUEST, RunResult, SERVER_DB, enrolled, signed,
+    AUTHORITY, Host, NICKNAME, NODE_DB, OURS, REQUEST, RunResult, SERVER_DB, about_certificates,
+    enrolled, signed, tool,
 };
 use crate::remedies::follow;
 use chrono::{DateTime, Days, Utc};
@@ -80,7 +81,13 @@ fn repair_node(host: &Host) {
         if result.exit == Some(0) {
             return;
         }
-        follow(host, &result.out);
+        // The node of these tests shares the certificate that `-s` has signed.
+        follow(
+            host,
+            &result
+                .out
+                .replace("certs renew c", "certs renew c --shared"),
+        );
     }
     panic!("{:?}", check_beside(host, &server, "req"));
 }
@@ -219,7 +226,7 @@ fn reports_expired_certificate() {
             2,
             &[
                 "ERROR    The certificate of cluster \"c\" expired on 2020-01-02T00:00:00Z\n         Run: \
-                 corosync-qnetd-certutil --renew -n c (on the arbiter host)\n",
+                 corosync-qnetd-tool certs renew c (on the arbiter host)\n",
                 "ERROR    The arbiter at 127.0.0.1:5403 rejected this node: ",
             ],
         );
@@ -253,7 +260,7 @@ fn reports_revoked_certificate() {
     let Some(host) = configured() else {
         return;
     };
-    host.run_ok(OURS.server, &["--revoke", "-n", "c"]);
+    host.tool_ok(&["certs", "revoke", "--yes", "c"]);
     let server = servers::ours("corosync-qnetd").display().to_string();
     let result = check_beside(&host, &server, "req");
     assert_output(
@@ -262,7 +269,7 @@ fn reports_revoked_certificate() {
         &[
             "ERROR    The arbiter at 127.0.0.1:5403 rejected this node: ",
             "\n         Run: corosync-qdevice-net-certutil -Q --replace -n c 127.0.0.1 NODE... (over ssh; or \
-             corosync-qnetd-certutil --token --add -n c on the arbiter host)\n",
+             corosync-qnetd-tool token --add c on the arbiter host)\n",
         ],
     );
     repair_node(&host);
@@ -303,10 +310,12 @@ fn remedies_repair_database_of_server() {
     ] {
         let host = host.clone_host();
         host.run_ok("sh", &["-c", &damage]);
-        let broken = host.run(OURS.server, &["--check"]);
+        let broken = host.doctor();
         assert_ne!(broken.exit, Some(0), "{damage}: {broken:?}");
-        follow(&host, &broken.out);
-        let repaired = host.run(OURS.server, &["--check"]);
+        let (_, last_resort) = broken.out.rsplit_once("As a last resort, ").unzip();
+        let new_ca = last_resort.and_then(|text| Some(format!("Fix: {}", text.split_once(',')?.0)));
+        follow(&host, &new_ca.unwrap_or(broken.out));
+        let repaired = host.doctor();
         assert_eq!(repaired.exit, Some(0), "{damage}: {repaired:?}");
         // The node must enrol again if the server has a new CA.
         repair_node(&host);
@@ -354,7 +363,10 @@ fn other_database_is_used_and_named() {
         let readable = format!("ok       The database in {dir} is readable\n");
         assert!(found.out.contains(&readable), "{found:?}");
     };
-    create(OURS.server, "/etc/corosync/my data/server");
+    let server = "/etc/corosync/my data/server";
+    host.run_ok(OURS.server, &["-i", "--database", server]);
+    let listed = host.tool_ok(&["certs", "list", "--database", server]);
+    assert!(listed.contains("QNetd Cert"), "{listed}");
     fs::create_dir(host.path("working-node")).unwrap();
     let authority = host.path("my data/server/qnetd-cacert.crt");
     fs::copy(authority, host.path("working-node/qnetd-cacert.crt")).unwrap();
@@ -367,7 +379,7 @@ fn other_database_is_used_and_named() {
     let server = servers::ours("corosync-qnetd").display().to_string();
     let stopped = host.run(&server, &["-f", "-S", &format!("nss_db_dir={other}")]);
     follow(&host, &stopped.err);
-    host.run_ok(OURS.server, &["--database", other, "--check"]);
+    host.tool_ok(&["certs", "--database", other]);
 }
 
 #[test]
@@ -377,6 +389,11 @@ fn reports_each_problem_with_its_fix() {
     };
     let run = |program: &str, exit, parts: &[&str]| {
         // The machine may have an arbiter on port 5403.
+        if program == OURS.server {
+            let script = "ip link set lo up && exec \"$0\" doctor --json";
+            let doctor = host.run("unshare", &["-n", "sh", "-c", script, tool()]);
+            return assert_output(&about_certificates(&doctor), exit, parts);
+        }
         let script = "ip link set lo up && exec \"$0\" --check";
         let result = host.run("unshare", &["-n", "sh", "-c", script, program]);
         assert_output(&result, exit, parts);
@@ -385,7 +402,8 @@ fn reports_each_problem_with_its_fix() {
         OURS.server,
         2,
         &[
-            "ERROR    There is no certificate database in /etc/corosync/qnetd/nssdb\n         Run: corosync-qnetd-certutil -i\n",
+            "ERROR    There is no certificate database in /etc/corosync/qnetd/nssdb\n         Fix: put the database back",
+            "As a last resort, run corosync-qnetd-certutil -i,",
         ],
     );
     run(
@@ -445,7 +463,7 @@ fn reports_each_problem_with_its_fix() {
         1,
         &[
             "qnetd-cacert.crt does not contain the CA's certificate",
-            "Run: certutil -L -a",
+            "Fix: run certutil -L -a",
         ],
     );
     let fix = "certutil -L -a -n 'QNet CA' -d /etc/corosync/qnetd/nssdb > \
@@ -459,16 +477,14 @@ fn json_report_and_exit_status_3() {
     let Some(host) = Host::new() else {
         return;
     };
-    let result = host.run(OURS.server, &["--check", "--json"]);
+    let result = host.run(OURS.node, &["--check", "--json"]);
     assert_eq!(result.exit, Some(2));
     let report: serde_json::Value = serde_json::from_str(&result.out).unwrap();
     assert_eq!(report["schema"], 1);
     assert_eq!(report["result"], "error");
-    assert_eq!(
-        report["findings"][0]["remedy"],
-        "corosync-qnetd-certutil -i"
-    );
-    let wrong = host.run(OURS.server, &["--check", "--jsn"]);
+    let remedy = "\"remedy\":\"corosync-qdevice-net-certutil -i -c ";
+    assert!(report.to_string().contains(remedy), "{report}");
+    let wrong = host.run(OURS.node, &["--check", "--jsn"]);
     assert_eq!(wrong.exit, Some(3), "{wrong:?}");
 }
 
@@ -480,19 +496,20 @@ fn finds_keys_that_the_policy_refuses() {
     // As the policy FUTURE of RHEL: RSA keys need 3072 bits.
     let policy = "openssl_conf = a\n[a]\nssl_conf = b\n[b]\nsystem_default = c\n[c]\nCipherString = DEFAULT:@SECLEVEL=3\n";
     fs::write(host.path("policy"), policy).unwrap();
-    let check = |program| {
-        let policy = "OPENSSL_CONF=/etc/corosync/policy";
-        host.run("env", &[policy, program, "--check"])
-    };
-    let refused = "The system crypto policy rejects the certificate CN=QNet CA";
-    assert_output(&check(OURS.node), 2, &[refused]);
-    let server = check(OURS.server);
-    assert_output(&server, 2, &[refused, "rejects the certificate CN=c "]);
     let policy = "OPENSSL_CONF=/etc/corosync/policy";
-    let report = host.run("env", &[policy, OURS.server, "--check", "--json"]);
+    let refused = "The system crypto policy rejects the certificate CN=QNet CA";
+    assert_output(
+        &host.run("env", &[policy, OURS.node, "--check"]),
+        2,
+        &[refused],
+    );
+    let doctor = || host.run("env", &[policy, tool(), "doctor", "--json"]);
+    let report = doctor();
     assert_output(&report, 2, &[r#""code":"weak-key""#]);
+    let server = about_certificates(&report);
+    assert_output(&server, 2, &[refused, "rejects the certificate CN=c "]);
     follow(&host, &server.out);
-    assert_output(&check(OURS.server), 0, &[]);
+    assert_output(&about_certificates(&doctor()), 0, &[]);
 }
 
 #[test]
@@ -501,7 +518,11 @@ fn quotes_paths_in_proposed_commands() {
     let dir = "/etc/corosync/my db";
     host.run_ok("mv", &[SERVER_DB, dir]);
     fs::remove_file(host.path("my db/qnetd-cacert.crt")).unwrap();
-    let check = || host.run(OURS.server, &["--database", dir, "--check"]);
+    let script = format!(
+        "echo \"COROSYNC_QNETD_OPTIONS=\\\"-S 'nss_db_dir={dir}'\\\"\" >/etc/default/corosync-qnetd; exec {} doctor --json",
+        tool()
+    );
+    let check = || about_certificates(&host.run("sh", &["-c", &script]));
     follow(&host, &check().out);
     assert_output(&check(), 0, &[]);
 }

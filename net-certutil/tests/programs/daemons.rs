@@ -40,7 +40,7 @@ soon 'loaded 1' || exit 5
 $ENROL
 soon 'loaded 2' || exit 4
 corosync-qdevice-tool -s | grep -q Connected$ || exit 3
-$TOOL --security
+$TOOL security
 ";
 
 /// Shell script that revokes by name while the node is connected with an unknown certificate, and
@@ -49,7 +49,6 @@ const REVOKE: &str = r#"
 fails() { said=$("$@" 2>&1) && exit 5; echo "$said" | grep 'locks out n1$' || { echo "$said"; exit 4; }; }
 fails $TOOL certs revoke c --node n1 --yes
 fails $TOOL certs revoke c --dry-run
-fails $CERTUTIL --revoke -n c
 fails $TOOL certs revoke c --yes
 $TOOL certs revoke --yes $(echo "$said" | grep -o -e '--fingerprint [0-9a-f]\{64\}') || exit 3
 $TOOL certs revoke c --yes
@@ -58,7 +57,7 @@ $TOOL certs revoke c --yes
 /// Shell script that revokes node n0 while n1 is connected with its key.
 const REVOKE_COPY: &str = r"
 $TOOL certs revoke c --node n0 2>&1 && exit 5
-$CERTUTIL --revoke -n c --node n0 2>&1
+$TOOL certs revoke c --node n0 --yes
 ";
 
 pub(crate) const CONF: &str = "totem {
@@ -171,7 +170,7 @@ fn migration_needs_no_new_enrolment() {
     for daemons in [Daemons::Theirs, Daemons::Ours] {
         assert_connected(&host, daemons);
     }
-    let renewed = host.run_ok(OURS.server, &["--renew", "-n", "c", "--days", "400"]);
+    let renewed = host.tool_ok(&["certs", "renew", "c", "--shared", "--days", "400"]);
     assert!(renewed.contains("Certificate stored in"), "{renewed}");
     host.run_ok(OURS.node, &["-M", "-c", &signed("c")]);
     for daemons in [Daemons::Ours, Daemons::Theirs] {
@@ -189,12 +188,12 @@ fn daemons_accept_p256_and_newest_certificate() {
         assert_connected(&host, daemons);
     }
     // Revoke the old key after adding a new one. A daemon that still uses the old one is rejected.
-    host.run_ok(OURS.server, &["--renew"]);
+    host.tool_ok(&["certs", "renew"]);
     let output = host.run_ok(OURS.node, &["--renew"]);
     let old = output.split_whitespace().next_back().unwrap();
     host.run_ok(OURS.server, &["-s", "-c", REQUEST, "-n", "c"]);
     host.run_ok(OURS.node, &["-M", "-c", &signed("c")]);
-    host.run_ok(OURS.server, &["--revoke", "--fingerprint", old]);
+    host.tool_ok(&["certs", "revoke", "--yes", "--fingerprint", old]);
     host.assert_valid();
     for daemons in [Daemons::Ours, Daemons::Theirs] {
         assert_connected(&host, daemons);
@@ -238,7 +237,7 @@ fn certificate_reload_keeps_connection() {
     let Some(host) = enrolled(OURS, OURS) else {
         return;
     };
-    host.run_ok(OURS.server, &["--renew", "-n", "c"]);
+    host.tool_ok(&["certs", "renew", "c", "--shared"]);
     let enrol = format!("{} -M -c {}", OURS.node, signed("c"));
     let tool = servers::ours("corosync-qnetd-tool");
     let variables = format!("ENROL='{enrol}' TOOL={}", tool.display());
@@ -263,7 +262,7 @@ fn revocation_names_other_users_of_the_key() {
     };
     record_owner(&host, "n0");
     let tool = servers::ours("corosync-qnetd-tool");
-    let variables = format!("CERTUTIL={} TOOL={}", OURS.server, tool.display());
+    let variables = format!("TOOL={}", tool.display());
     let output = run_daemons(&host, Daemons::Ours, &variables, REVOKE_COPY);
     assert_eq!(output.matches("also locks out n1").count(), 2, "{output}");
 }
@@ -283,7 +282,7 @@ fn revocation_fails_beside_unknown_certificate() {
     host.run_ok(OURS.server, &["--restore", BACKUP]);
 
     let tool = servers::ours("corosync-qnetd-tool");
-    let variables = format!("CERTUTIL={} TOOL={}", OURS.server, tool.display());
+    let variables = format!("TOOL={}", tool.display());
     let output = run_daemons(&host, Daemons::Ours, &variables, REVOKE);
     assert!(output.contains("newer than a backup"), "{output}");
 }

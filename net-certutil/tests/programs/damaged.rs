@@ -39,7 +39,7 @@ fn names_damaged_database_and_writes_no_backup() {
             let host = intact.clone_host();
             damage(&host, &format!("qnetd/nssdb/{file}"), change);
             let text = format!("{SERVER_DB}/{file} is damaged: ");
-            assert_fails(&host.run(OURS.server, &["--check"]), &text);
+            assert_fails(&host.doctor(), &text);
             let backup = host.run(OURS.server, &["--backup", "/etc/corosync/new.tar"]);
             assert_fails(&backup, &text);
             assert!(!host.path("new.tar").exists());
@@ -48,7 +48,7 @@ fn names_damaged_database_and_writes_no_backup() {
                 .unwrap()
                 .replace("corosync-qnetd-certutil", OURS.server);
             host.run_ok("sh", &["-c", &format!("cd /etc/corosync && {remedy}")]);
-            host.run_ok(OURS.server, &["--check"]);
+            assert_eq!(host.doctor().exit, Some(0));
         }
     }
 }
@@ -73,7 +73,7 @@ fn locked_database_is_not_called_damaged() {
     let path = host.path("qnetd/nssdb/key4.db");
     let file = File::options().write(true).open(path).unwrap();
     fcntl_lock(&file, FlockOperation::LockExclusive).unwrap();
-    let check = host.run(OURS.server, &["--check"]);
+    let check = host.doctor();
     assert_fails(&check, "is locked by another process");
 }
 
@@ -120,17 +120,17 @@ fn zeros_in_revoked_list_stop_no_server() {
     let Some(host) = enrolled() else {
         return;
     };
-    host.run_ok(OURS.server, &["--revoke", "-n", "c"]);
+    host.tool_ok(&["certs", "revoke", "--yes", "c"]);
     damage(&host, "qnetd/nssdb/revoked.txt", |bytes| bytes.fill(0));
     let text = "revoked.txt: the file is damaged";
-    assert_fails(&host.run(OURS.server, &["--check"]), text);
-    for args in [&["--backup", BACKUP][..], &["--revoke", "-n", "c"]] {
-        let result = host.run(OURS.server, args);
-        assert!(
-            result.exit == Some(0) && result.err.contains(text),
-            "{result:?}"
-        );
-    }
+    assert_fails(&host.doctor(), text);
+    let backup = host.run(OURS.server, &["--backup", BACKUP]);
+    assert!(
+        backup.exit == Some(0) && backup.err.contains(text),
+        "{backup:?}"
+    );
+    let revoked = host.tool_ok(&["certs", "revoke", "c", "--yes"]);
+    assert!(revoked.contains(text), "{revoked}");
     Arbiter::run_on(host).daemon.wait_for_log(text);
 }
 
@@ -139,7 +139,7 @@ fn restore_rejects_backup_without_revoked_list() {
     let Some(host) = enrolled() else {
         return;
     };
-    host.run_ok(OURS.server, &["--revoke", "-n", "c"]);
+    host.tool_ok(&["certs", "revoke", "--yes", "c"]);
     host.run_ok(OURS.server, &["--backup", BACKUP]);
     let whole = fs::read(host.path("qnetd.tar")).unwrap();
     let mut blocks = whole.chunks(512);

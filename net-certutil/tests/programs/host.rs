@@ -1,5 +1,7 @@
 //! Simulated hosts: each has its own `/etc/corosync`, `/var/lib` and `/run` in a mount namespace.
 
+use libqdevice::report::Code;
+use libqdevice::report::checks::{self, Finding};
 use rustix::fs::StatVfsMountFlags;
 use std::collections::BTreeMap;
 use std::ffi::OsStr;
@@ -27,6 +29,31 @@ pub(crate) const SCRIPTS: Programs = Programs {
 pub(crate) struct Programs {
     pub(crate) server: &'static str,
     pub(crate) node: &'static str,
+}
+
+/// Returns the path of `corosync-qnetd-tool`.
+pub(crate) fn tool() -> &'static str {
+    static PATH: OnceLock<String> = OnceLock::new();
+    PATH.get_or_init(|| servers::ours("corosync-qnetd-tool").display().to_string())
+}
+
+/// Formats the report of `doctor --json` as text, without the problems of a host on which no daemon
+/// is installed. The exit status is that of the remaining findings.
+pub(crate) fn about_certificates(doctor: &RunResult) -> RunResult {
+    const OF_HOST: [Code; 4] = [
+        Code::DaemonStopped,
+        Code::NotEnabled,
+        Code::Clock,
+        Code::Firewall,
+    ];
+    let report: serde_json::Value = serde_json::from_str(&doctor.out).unwrap();
+    let mut findings: Vec<Finding> = serde_json::from_value(report["findings"].clone()).unwrap();
+    findings.retain(|finding| !OF_HOST.contains(&finding.code));
+    RunResult {
+        exit: Some(checks::worst(&findings) as i32),
+        out: checks::text(&findings, "Fix"),
+        err: doctor.err.clone(),
+    }
 }
 
 /// Adds `--key-type p256` if our program creates a key and the test does not choose its type.
@@ -152,6 +179,21 @@ impl Host {
         let result = self.run(program, args);
         assert_eq!(result.exit, Some(0), "{program} {args:?}: {result:?}");
         result.out
+    }
+
+    /// Runs `corosync-qnetd-tool` on this host.
+    pub(crate) fn tool(&self, args: &[&str]) -> RunResult {
+        self.run(tool(), args)
+    }
+
+    /// Like [`Host::run_ok`], for `corosync-qnetd-tool`.
+    pub(crate) fn tool_ok(&self, args: &[&str]) -> String {
+        self.run_ok(tool(), args)
+    }
+
+    /// Runs the arbiter's `doctor`, and keeps only the problems of the certificates.
+    pub(crate) fn doctor(&self) -> RunResult {
+        about_certificates(&self.tool(&["doctor", "--json"]))
     }
 
     /// Enrols a cluster with this host as server and node.

@@ -1,4 +1,4 @@
-//! Tests `--token` and `--join` with running servers.
+//! Tests `token` and `--join` with running servers.
 
 use crate::arbiter::{Arbiter, join, pause};
 use crate::daemons::{CONF, Daemons, assert_connected};
@@ -57,9 +57,9 @@ fn token_enrols_nodes_with_own_keys() {
         .wait_for_log("has joined cluster c with a token");
     let third = join(&Host::new().unwrap(), &token);
     assert_eq!(third.exit, Some(1), "{third:?}");
-    let listed = server.host.run_ok(OURS.server, &["--list"]);
+    let listed = server.host.tool_ok(&["certs", "list"]);
     assert!(listed.contains(&one) && listed.contains(&other), "{listed}");
-    let checked = server.host.run_ok(OURS.server, &["--check"]);
+    let checked = server.host.doctor().out;
     assert!(
         checked.contains("Valid cluster certificates: 2"),
         "{checked}"
@@ -67,7 +67,7 @@ fn token_enrols_nodes_with_own_keys() {
     // The server forgets one node and keeps the other. All hosts of this test have the same name.
     server
         .host
-        .run_ok(OURS.server, &["--revoke", "--fingerprint", &one]);
+        .tool_ok(&["certs", "revoke", "--yes", "--fingerprint", &one]);
     server.daemon.wait_for_log("Certificates reloaded");
     let token = server.token(&["--add"]);
     assert!(join(&nodes[1], &token).out.contains("already enrolled"));
@@ -89,13 +89,12 @@ fn renewal_gives_joined_nodes_new_certificates() {
     let again = join(&node, &token);
     assert!(again.out.contains("add --renew"), "{again:?}");
     let address = server.address.to_string();
-    let renew = ["--renew", "-n", "c", "--host", &address];
-    let line = server.host.run_ok(OURS.server, &renew);
-    let args: Vec<&str> = line
-        .trim()
-        .strip_prefix("corosync-qdevice-net-certutil ")
-        .unwrap()
-        .split(' ')
+    let renew = ["certs", "renew", "c", "--host", &address];
+    let output = server.host.tool_ok(&renew);
+    let (_, line) = output.split_once("corosync-qdevice-tool join ").unwrap();
+    let args: Vec<&str> = ["--join"]
+        .into_iter()
+        .chain(line.split_whitespace())
         .collect();
     let renewed = node.run(OURS.node, &args);
     assert_eq!(renewed.exit, Some(0), "{renewed:?}");
@@ -108,7 +107,7 @@ fn renewal_gives_joined_nodes_new_certificates() {
     let again = join(&node, &token);
     assert!(again.out.contains("already enrolled"), "{again:?}");
     let days = [&renew[..], &["--days", "9"]].concat();
-    assert_eq!(server.host.run(OURS.server, &days).exit, Some(2));
+    assert_eq!(server.host.tool(&days).exit, Some(4));
 }
 
 #[test]
@@ -129,18 +128,19 @@ fn token_can_be_piped_from_a_mail() {
 
 #[test]
 fn known_cluster_needs_add() {
-    let Some(server) = Host::new() else {
+    let Some(server) = Arbiter::start() else {
         return;
     };
-    server.run_ok(OURS.server, &["-i"]);
-    server.run_ok(OURS.server, &["--bundle", "-n", "c"]);
-    let args = ["--token", "-n", "c", "--host", "h"];
-    let refused = server.run(OURS.server, &args);
-    assert_eq!(refused.exit, Some(1));
-    assert!(refused.err.contains("--token --add -n c"), "{refused:?}");
-    server.run_ok(OURS.server, &[&args[..], &["--add"]].concat());
-    let ended = server.run_ok(OURS.server, &["--revoke-tokens", "-n", "c"]);
-    assert_eq!(ended, "Tokens revoked for cluster \"c\": 1\n");
+    server.host.run_ok(OURS.server, &["--bundle", "-n", "c"]);
+    let refused = server.host.tool(&["token", "c", "--host", "h"]);
+    assert_eq!(refused.exit, Some(4));
+    assert!(refused.err.contains("token --add c"), "{refused:?}");
+    server.token(&["--add"]);
+    let ended = server.host.tool_ok(&["certs", "revoke", "c", "--tokens"]);
+    assert!(
+        ended.ends_with("Tokens revoked for cluster \"c\": 1\n"),
+        "{ended}"
+    );
 }
 
 #[test]
@@ -161,10 +161,7 @@ fn unusable_token_has_plain_error() {
     }
     let expired = join(&node, &token);
     assert_eq!(expired.exit, Some(1));
-    assert!(
-        expired.err.contains("--token --add -n CLUSTER"),
-        "{expired:?}"
-    );
+    assert!(expired.err.contains("token --add CLUSTER"), "{expired:?}");
     assert!(
         expired.err.contains("check the corosync-qnetd log"),
         "{expired:?}"
@@ -298,19 +295,19 @@ fn new_ca_renames_no_directory_of_other_programs() {
     };
     let node = Host::new().unwrap();
     fs::write(node.path("corosync.conf"), "totem {\n cluster_name: c\n}\n").unwrap();
-    let join = |token: &str, more: &[&str]| {
+    let join = |token: &str| {
         let args = ["--join", token, "--database", "/etc/corosync/shared"];
-        node.run(OURS.node, &[&args[..], more].concat())
+        node.run(OURS.node, &args)
     };
-    assert_eq!(join(&old.token(&[]), &[]).exit, Some(0));
+    assert_eq!(join(&old.token(&[])).exit, Some(0));
     fs::write(node.path("shared/authkey"), "key").unwrap();
     let token = new.token(&["--uses", "1"]);
-    let refused = join(&token, &[]);
+    let refused = join(&token);
     assert!(refused.err.contains("also contains authkey"), "{refused:?}");
     for name in ["cert9.db", "key4.db"] {
         fs::rename(node.path("shared").join(name), node.path(name)).unwrap();
     }
-    let joined = join(&token, &["--configure"]);
+    let joined = join(&token);
     assert_eq!(joined.exit, Some(0), "{joined:?}");
     assert!(
         joined.err.contains("not from /etc/corosync/shared"),

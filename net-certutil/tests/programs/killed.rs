@@ -31,6 +31,7 @@ impl Operation {
             start,
             side,
             program: match side {
+                Side::Server if args[0] == "certs" => crate::host::tool(),
                 Side::Server => OURS.server,
                 Side::Node => OURS.node,
             },
@@ -269,13 +270,13 @@ fn killed_run_leaves_database_intact() {
         Operation::new(
             stages.host(Start::Enrolled),
             Side::Server,
-            &["--renew", "-n", "c"],
+            &["certs", "renew", "c", "--shared"],
             "cluster-c.crt",
         ),
         Operation::new(
             stages.host(Start::Enrolled),
             Side::Server,
-            &["--renew"],
+            &["certs", "renew"],
             "key4.db",
         ),
         Operation::new(
@@ -287,7 +288,7 @@ fn killed_run_leaves_database_intact() {
         Operation::new(
             stages.host(Start::Enrolled),
             Side::Server,
-            &["--revoke", "-n", "c"],
+            &["certs", "revoke", "c", "--yes"],
             "revoked.txt",
         ),
     ];
@@ -302,13 +303,15 @@ fn killed_token_and_restore_can_be_repeated() {
         return;
     };
     host.run_ok(OURS.server, &["-i"]);
-    let unused = host.clone_host();
+    let unused = Host::new().unwrap();
+    unused.enrol(OURS, OURS, "c");
     host.run_ok(OURS.server, &["--bundle", "-n", "c"]);
     host.run_ok(OURS.server, &["--backup", "/etc/corosync/arbiter.tar"]);
     let restored = Host::new().unwrap();
     restored.run_ok(OURS.server, &["-i"]);
     fs::copy(host.path("arbiter.tar"), restored.path("arbiter.tar")).unwrap();
-    let token = ["--token", "--add", "-n", "c", "--host", "h"];
+    // Unlike `token`, this creates a token without a running daemon.
+    let token = ["certs", "renew", "c", "--host", "h"];
     let restore = ["--restore", "/etc/corosync/arbiter.tar"];
     // The first mark of a token is the directory of its file, the second that of the server's
     // state.
@@ -346,4 +349,21 @@ fn killed_join_can_be_repeated() {
     let mut operation = Operation::new(enrolled, Side::Node, &args, "");
     operation.marks = ["../nssdb.new", "../nssdb.new/cert9.db"];
     operation.test();
+}
+
+#[test]
+fn killed_backup_leaves_no_file() {
+    let Some(host) = Host::new() else {
+        return;
+    };
+    host.run_ok(OURS.server, &["-i"]);
+    fs::create_dir(host.path("backups")).unwrap();
+    // The kernel kills the program when it has written 8 KiB.
+    let limited = ["--fsize=8192", "--core=0", OURS.server, "--backup"];
+    let killed = host.run(
+        "prlimit",
+        &[&limited[..], &["/etc/corosync/backups/a.tar"]].concat(),
+    );
+    assert_eq!(killed.exit, None, "{killed:?}");
+    assert_eq!(fs::read_dir(host.path("backups")).unwrap().count(), 0);
 }

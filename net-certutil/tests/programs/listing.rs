@@ -1,4 +1,4 @@
-//! Tests `--list` as text and JSON.
+//! Tests `--list` and `certs list` as text and JSON.
 
 use crate::host::{NODE_DB, OURS, REQUEST, SERVER_DB, enrolled, signed};
 use serde_json::Value;
@@ -21,7 +21,7 @@ fn lists_all_certificates() {
     ] {
         assert!(text.contains(part), "{part}: {text}");
     }
-    let listed = json(&host.run_ok(OURS.server, &["--list", "--json"]));
+    let listed = json(&host.tool_ok(&["certs", "list", "--json"]));
     assert_eq!(listed["schema"], 1);
     assert_eq!(listed["side"], "server");
     assert_eq!(listed["database"], SERVER_DB);
@@ -52,7 +52,7 @@ fn warns_30_days_before_expiry_with_command() {
         let sign = ["-s", "-c", REQUEST, "-n", "c", "--days", days];
         host.run_ok(OURS.server, &sign);
         host.run_ok(OURS.node, &["-M", "-c", &signed("c")]);
-        let listed = json(&host.run_ok(OURS.server, &["--list", "--json"]));
+        let listed = json(&host.tool_ok(&["certs", "list", "--json"]));
         let mut certificates = listed["certificates"].as_array().unwrap().iter();
         let latest = certificates.find(|one| one["file"] == "cluster-c.crt");
         assert_eq!(latest.unwrap()["state"], state, "{listed}");
@@ -63,7 +63,7 @@ fn warns_30_days_before_expiry_with_command() {
         assert_eq!(warned.is_some(), output.is_some(), "{text}");
         if let Some(warned) = warned {
             assert!(warned.contains(output.unwrap()), "{warned}");
-            let command = "Run: corosync-qnetd-certutil --renew -n c (on the arbiter host)";
+            let command = "Run: corosync-qnetd-tool certs renew c (on the arbiter host)";
             assert!(warned.ends_with(command), "{warned}");
         }
     }

@@ -49,6 +49,7 @@ fn all_databases_of_certutil() {
 fn check(cases: impl Iterator<Item = Case>) {
     if skip::without(&[
         "certutil",
+        "crlutil",
         "corosync",
         "corosync-qnetd",
         "corosync-qdevice",

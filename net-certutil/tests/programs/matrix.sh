@@ -91,6 +91,13 @@ add() {
     certutil -M -d "$format:$1" -n "$2" -t "$3"
 }
 
+# Stores a revocation list in the arbiter's database. Arguments: the nickname of its issuer, the
+# serial numbers, the year of the revocation, and further lines for crlutil.
+revoke() {
+    printf '%s\n' update=20200101000000Z "${@:4}" "addcert $2 ${3:-2020}0101000000Z" |
+        crlutil -G -d "$format:$S" -n "$1" -o list.crl
+}
+
 # Deletes a certificate and its key from the arbiter's database.
 forget() { certutil -F -d "$format:$S" -n "$1"; }
 
@@ -108,8 +115,8 @@ rejoin() {
     "$ours/corosync-qnetd" -f &
     local server=$!
     soon corosync-qnetd-tool -s
-    "$ours/corosync-qnetd-certutil" --token --add -n c --host 127.0.0.1 | grep -o -e '--join [^ ]*' >token
-    xargs "$ours/corosync-qdevice-net-certutil" <token
+    "$ours/corosync-qnetd-tool" token --add c --host 127.0.0.1 | tail -n 1 >token.txt
+    "$ours/corosync-qdevice-net-certutil" --join - <token.txt
     stop $server
 }
 
@@ -117,16 +124,16 @@ rejoin() {
 # count whole seconds.
 renew() {
     sleep 1
-    "$ours/corosync-qnetd-certutil" --renew | grep "valid until $(($(date +%Y) + 9))\|valid until $(($(date +%Y) + 10))"
+    "$ours/corosync-qnetd-tool" certs renew | grep "valid until $(($(date +%Y) + 9))\|valid until $(($(date +%Y) + 10))"
 }
 
-# Runs the fix that the arbiter's --check proposes for its error, which must contain these words.
+# Runs the fix that the arbiter's doctor proposes for its error, which must contain these words.
 repair() {
-    "$ours/corosync-qnetd-certutil" --check >found || true
+    "$ours/corosync-qnetd-tool" doctor >found || true
     grep "^ERROR.*$1" found
     # A replacement must start later than the old certificate, and the dates count whole seconds.
     sleep 1
-    PATH=$ours:$PATH sh -ec "$(grep -A1 ^ERROR found | sed -n 's/^ *Run: //p' | head -n 1)"
+    PATH=$ours:$PATH sh -ec "$(grep -A1 "^ERROR.*$1" found | sed -n 's/^ *Fix: run //p' | head -n 1)"
 }
 
 soon() {
@@ -152,9 +159,9 @@ knows_quorum() { "$ours/corosync-qnetd-tool" -lv --json | grep -q '"quorate": *t
 has_failed() { is_gone "$server" || is_gone "$client" || grep -qE 'before reconnect|Reconnecting|TLS handshake|rejected this' node.log; }
 has_result() { has_vote || has_failed; }
 
-# Prints the results of --check and doctor. Arguments: the certificate program and the tool.
+# Prints the results of the commands in its arguments.
 diagnose() {
-    for command in "$1 --check" "$2 doctor"; do
+    for command; do
         # shellcheck disable=SC2086
         echo "report $command: $("$ours"/$command --json | tr -d '\n')" >&3
     done
@@ -178,8 +185,8 @@ pairing() {
         echo 'result +' >&3
         # The node reports its quorum a moment after the vote, and doctor complains until then.
         [ "$2" = c ] || soon knows_quorum
-        [ "$1" = c ] || diagnose corosync-qdevice-net-certutil corosync-qdevice-tool
-        [ "$2" = c ] || diagnose corosync-qnetd-certutil corosync-qnetd-tool
+        [ "$1" = c ] || diagnose 'corosync-qdevice-net-certutil --check' 'corosync-qdevice-tool doctor'
+        [ "$2" = c ] || diagnose 'corosync-qnetd-tool doctor'
     else
         echo 'result -' >&3
     fi

@@ -1,6 +1,6 @@
 //! `--backup`, `--restore` and `--move` of a server with enrolled nodes.
 
-use crate::arbiter::{Arbiter, join};
+use crate::arbiter::{Arbiter, assert_accepted, join};
 use crate::host::{Host, OURS, SERVER_DB};
 use libqdevice::certs::random;
 use std::fs;
@@ -36,8 +36,7 @@ fn assert_restores(file: Vec<u8>, node: &Host) {
     assert!(database.metadata().unwrap().modified().unwrap() > UNIX_EPOCH);
     assert!(again.contains("already has the identity"), "{again}");
     let server = Arbiter::run_on(host);
-    fs::write(node.path("corosync.conf"), "totem {\n cluster_name: c\n}\n").unwrap();
-    node.run_ok(OURS.node, &["--configure", &server.address.to_string()]);
+    assert_accepted(node, &[&server]);
     let added = Host::new().unwrap();
     assert_eq!(join(&added, &server.token(&["--add"])).exit, Some(0));
 }
@@ -68,7 +67,7 @@ fn restore_names_the_nodes_that_it_locks_out() {
         copy.run_ok(OURS.server, &["--restore", FILE])
     };
     restore();
-    server.host.run_ok(OURS.server, &["--revoke", "-n", "c"]);
+    server.host.tool_ok(&["certs", "revoke", "--yes", "c"]);
     let words = "now rejects the certificate of node";
     let (first, second) = (restore(), restore());
     assert!(first.contains(words), "{first}");
@@ -87,18 +86,7 @@ fn node_can_use_several_arbiters() {
     fs::write(second.path("arbiter.tar"), file).unwrap();
     second.run_ok(OURS.server, &["--restore", FILE]);
     let second = Arbiter::run_on(second);
-
-    let conf = "totem {\n cluster_name: c\n}\nquorum {\n provider: corosync_votequorum\n}\n";
-    fs::write(node.path("corosync.conf"), conf).unwrap();
-    let addresses = [&first, &second].map(|arbiter| arbiter.address.to_string());
-    node.run_ok(OURS.node, &["--configure", &addresses[0], &addresses[1]]);
-    let conf = fs::read_to_string(node.path("corosync.conf")).unwrap();
-    let hosts = format!(
-        "host: {}\n   more_hosts: {}\n",
-        first.address.ip(),
-        second.address.ip()
-    );
-    assert!(conf.contains(&hosts), "{conf}");
+    assert_accepted(&node, &[&first, &second]);
 }
 
 #[test]
@@ -242,7 +230,6 @@ fn refuses_database_that_the_daemon_does_not_use() {
         &["--backup", FILE][..],
         &["--move", FILE],
         &["--move", FILE, "--database", SERVER_DB],
-        &["--revoke", "--fingerprint", &"ab".repeat(32)],
     ] {
         let refused = host.run(OURS.server, args);
         assert_eq!(refused.exit, Some(1), "{args:?}: {refused:?}");
@@ -320,7 +307,7 @@ fn restores_into_volume() {
         assert!(host.path("volume/lost+found").exists(), "{content}");
         assert!(!host.path("volume/cluster-d.crt").exists(), "{content}");
         let restored = Arbiter::run_on(host);
-        node.run_ok(OURS.node, &["--configure", &restored.address.to_string()]);
+        assert_accepted(&node, &[&restored]);
     }
 }
 
@@ -334,8 +321,9 @@ fn moves_and_restores_database_of_an_image() {
     let script = format!(
         "cd /etc/corosync; mkdir top; mount -t tmpfs tmpfs top; mkdir top/upper top/work; \
          mount -t overlay -o lowerdir=qnetd,upperdir=top/upper,workdir=top/work,redirect_dir=off overlay qnetd; \
-         {0} --move {FILE}; test ! -e qnetd/nssdb/cert9.db; {0} --restore {FILE}; {0} --list",
-        OURS.server
+         {0} --move {FILE}; test ! -e qnetd/nssdb/cert9.db; {0} --restore {FILE}; {1} certs list",
+        OURS.server,
+        crate::host::tool()
     );
     host.run_ok("sh", &["-ec", &script]);
 }
@@ -398,13 +386,14 @@ fn assert_owner_stays(owner: &str, test: &str) {
     host.run_ok(OURS.server, &["-i", "--key-type", "p256"]);
     let database = "/etc/corosync/qnetd/nssdb/";
     host.run_ok("chown", &["-R", owner, database]);
-    for command in [
-        &["--restore", FILE][..],
-        &["--token", "-n", "a", "--host", "h"],
-        &["--bundle", "-n", "b"],
-        &["--renew"],
+    let tool = crate::host::tool();
+    for (program, command) in [
+        (OURS.server, &["--restore", FILE][..]),
+        (OURS.server, &["--bundle", "-n", "b"]),
+        (tool, &["certs", "renew", "b", "--host", "h"]),
+        (tool, &["certs", "renew"]),
     ] {
-        host.run_ok(OURS.server, command);
+        host.run_ok(program, command);
         let foreign = host.run_ok("find", &["-L", database, "!", test, "4711"]);
         assert_eq!(foreign, "", "{command:?}");
     }

@@ -310,16 +310,10 @@ fn examples_of_manual_pages_work() {
                 .replace("qnetd.example.org", "server")
                 .replace("node1", "n1")
                 .replace("node2", "n2");
-            // A token is only for clusters that the server does not know yet.
-            let cluster = if line.contains("--token") { "new" } else { "c" };
-            fleet.run_example(host, &line.replace("CLUSTER", cluster))
+            fleet.run_example(host, &line.replace("CLUSTER", "c"))
         };
         for host in hosts {
-            if line.contains("--node NODE") {
-                run("server", "corosync-qnetd-certutil --bundle -n CLUSTER");
-            }
-            // The server stores this name with the certificate of a bundle.
-            run(host, &line.replace("--node NODE", "--node bundle"));
+            run(host, line);
         }
         if comment.contains("once") {
             run("n1", quick_start);

@@ -1,6 +1,6 @@
 //! Tests that the commands proposed by messages and manual pages solve the problem.
 
-use crate::host::{Host, NODE_DB, OURS, SERVER_DB, install_command};
+use crate::host::{Host, NODE_DB, OURS, SERVER_DB, install_command, tool};
 use std::fs;
 
 /// Words before a command that a message proposes.
@@ -11,6 +11,7 @@ pub(crate) fn proposed(message: &str) -> Option<&str> {
     let marks = MARKS.iter();
     let found = marks.filter_map(|mark| Some(message.find(mark)? + mark.len()));
     let line = message[found.min()?..].lines().next()?;
+    let line = line.strip_prefix("run ").unwrap_or(line);
     Some(line.split(" (").next().unwrap_or(line))
 }
 
@@ -42,6 +43,7 @@ fn run_as_printed(host: &Host, command: &str) -> String {
         }
         install_command(&dir.join("corosync-qnetd-certutil"), OURS.server);
         install_command(&dir.join("corosync-qdevice-net-certutil"), OURS.node);
+        std::os::unix::fs::symlink(tool(), dir.join("corosync-qnetd-tool")).unwrap();
     }
     let places = [SERVER_DB, NODE_DB, "/etc/corosync/working-node"];
     let copy = "for file; do for dir in $PLACES; do \

@@ -1,6 +1,8 @@
-//! Tests `--renew`: the old certificate stays until the new one is imported.
+//! Tests `--renew` and `certs renew`: the old certificate stays until the new one is imported.
 
-use crate::host::{BUNDLE, Host, NODE_DB, OURS, Programs, REQUEST, SCRIPTS, enrolled, signed};
+use crate::host::{
+    BUNDLE, Host, NODE_DB, OURS, Programs, REQUEST, SCRIPTS, enrolled, signed, tool,
+};
 use chrono::{TimeDelta, Utc};
 use libqdevice::certs::{
     AUTHORITY_NICKNAME, Access, Authority, Database, Profile, parse_certificate,
@@ -22,7 +24,7 @@ fn renewal_keeps_key_on_every_node() {
     };
     let second = host.clone_host();
     let before = fs::read(host.path("qnetd/nssdb/cluster-c.crt")).unwrap();
-    let output = host.run_ok(OURS.server, &["--renew", "-n", "c"]);
+    let output = host.tool_ok(&["certs", "renew", "c", "--shared"]);
     let stored = format!("Certificate stored in {}\n", signed("c"));
     assert!(output.contains(&stored), "{output}");
     let after = fs::read(host.path("qnetd/nssdb/cluster-c.crt")).unwrap();
@@ -67,7 +69,10 @@ fn new_certificate_starts_after_joined_ones() {
         return;
     };
     let sign = ["-s", "-c", REQUEST, "-n", "c"];
-    for args in [&sign[..], &["--renew", "-n", "c"]] {
+    for (program, args) in [
+        (OURS.server, &sign[..]),
+        (tool(), &["certs", "renew", "c", "--shared"]),
+    ] {
         let host = enrolled.clone_host();
         let dir = host.path("qnetd/nssdb");
         let latest = || parse_certificate(&fs::read(dir.join("cluster-c.crt")).unwrap()).unwrap();
@@ -82,7 +87,7 @@ fn new_certificate_starts_after_joined_ones() {
         fs::create_dir_all(dir.join("joined")).unwrap();
         let text = [b"Node: n1\n".to_vec(), joined.to_pem().unwrap()].concat();
         fs::write(dir.join("joined/node-1.crt"), text).unwrap();
-        host.run_ok(OURS.server, args);
+        host.run_ok(program, args);
         assert!(latest().not_before() > joined.not_before(), "{args:?}");
     }
 }
@@ -92,7 +97,7 @@ fn warning_ends_when_all_nodes_have_renewed() {
     let Some(host) = enrolled() else {
         return;
     };
-    host.run_ok(OURS.server, &["--renew", "-n", "c", "--days", "10"]);
+    host.tool_ok(&["certs", "renew", "c", "--shared", "--days", "10"]);
     let dir = host.path("qnetd/nssdb");
     let expiring = parse_certificate(&fs::read(dir.join("cluster-c.crt")).unwrap()).unwrap();
     let database = Database::open(&dir, Access::Read).unwrap();
@@ -117,16 +122,13 @@ fn warning_ends_when_all_nodes_have_renewed() {
         ]
         .concat();
         fs::write(dir.join(format!("joined/node-{number}.crt")), text).unwrap();
-        let check = host.run(OURS.server, &["--check", "--json"]);
+        let check = host.tool(&["doctor", "--json"]);
         assert_eq!(
             check.out.contains("\"cluster-certificate-expiry\""),
             warns,
             "step {number}: {check:?}"
         );
-        assert_eq!(
-            host.run_ok(OURS.server, &["--list"]).contains("WARNING"),
-            warns
-        );
+        assert_eq!(host.tool_ok(&["certs", "list"]).contains("WARNING"), warns);
     }
 }
 
@@ -138,7 +140,7 @@ fn scripts_import_renewed_certificate() {
         return;
     };
     enrolled.enrol(SCRIPTS, SCRIPTS, "c");
-    enrolled.run_ok(OURS.server, &["--renew", "-n", "c"]);
+    enrolled.tool_ok(&["certs", "renew", "c", "--shared"]);
     let programs: [Programs; 2] = [OURS, SCRIPTS];
     for import in programs {
         let host = enrolled.clone_host();
@@ -154,16 +156,16 @@ fn renews_server_certificate() {
     let Some(host) = enrolled() else {
         return;
     };
-    host.run_ok(OURS.server, &["--renew", "--days", "10"]);
+    host.tool_ok(&["certs", "renew", "--days", "10"]);
     host.assert_valid();
-    let check = host.run(OURS.server, &["--check"]);
+    let check = host.doctor();
     assert_eq!(check.exit, Some(1), "{check:?}");
     let warned = "WARNING  The arbiter's certificate expires in 9 days";
     assert!(check.out.contains(warned), "{check:?}");
     assert!(
         check
             .out
-            .contains("\n         Run: corosync-qnetd-certutil --renew\n"),
+            .contains("\n         Fix: run corosync-qnetd-tool certs renew\n"),
         "{check:?}"
     );
 }
@@ -178,18 +180,25 @@ fn failed_renewal_changes_nothing() {
     let before = host.files("qnetd/nssdb");
     for (program, args, expected) in [
         (
-            OURS.server,
-            &["--renew", "-n", "d"][..],
+            tool(),
+            &["certs", "renew", "d", "--shared"][..],
             "There is no certificate for cluster \"d\"",
         ),
         (
-            OURS.server,
-            &["--renew", "-n", "d", "-c", &signed("c")],
+            tool(),
+            &["certs", "renew", "d", "--shared", "--file", &signed("c")],
             "is for cluster \"c\" and not for \"d\"",
         ),
         (
-            OURS.server,
-            &["--renew", "-n", "c", "-c", "/etc/corosync/other"],
+            tool(),
+            &[
+                "certs",
+                "renew",
+                "c",
+                "--shared",
+                "--file",
+                "/etc/corosync/other",
+            ],
             "the certificate was issued by a different CA",
         ),
         (
@@ -199,7 +208,8 @@ fn failed_renewal_changes_nothing() {
         ),
     ] {
         let refused = host.run(program, args);
-        assert_eq!(refused.exit, Some(1), "{args:?}: {refused:?}");
+        let exit = if program == OURS.node { 1 } else { 4 };
+        assert_eq!(refused.exit, Some(exit), "{args:?}: {refused:?}");
         assert!(refused.err.contains(expected), "{args:?}: {refused:?}");
     }
     assert_eq!(host.files("qnetd/nssdb"), before);

@@ -16,9 +16,9 @@ fn copy_identity(from: &Host, to: &Host) -> String {
     to.run_ok(OURS.server, &["--restore", FILE])
 }
 
-/// Returns the sorted lines of `--list` with a fingerprint or a state.
+/// Returns the sorted lines of `certs list` with a fingerprint or a state.
 fn certificates(host: &Host) -> Vec<String> {
-    let list = host.run_ok(OURS.server, &["--list"]);
+    let list = host.tool_ok(&["certs", "list"]);
     let lines = list
         .lines()
         .filter(|line| line.contains("Fingerprint:") || line.contains("State:"));
@@ -36,7 +36,7 @@ fn newer_backup_brings_its_revocations() {
     copy_identity(&first.host, &second);
     let node = Host::new().unwrap();
     assert_eq!(join(&node, &first.token(&[])).exit, Some(0));
-    first.host.run_ok(OURS.server, &["--revoke", "-n", "c"]);
+    first.host.tool_ok(&["certs", "revoke", "--yes", "c"]);
     first.host.run_ok(OURS.node, &["-i", "-c", AUTHORITY]);
     first.host.run_ok(OURS.node, &["-r", "-n", "shared"]);
     first
@@ -44,7 +44,7 @@ fn newer_backup_brings_its_revocations() {
         .run_ok(OURS.server, &["-s", "-n", "shared", "-c", REQUEST]);
     // Certificates tell their age in seconds.
     pause_for(Duration::from_secs(1));
-    first.host.run_ok(OURS.server, &["--renew"]);
+    first.host.tool_ok(&["certs", "renew"]);
 
     copy_identity(&first.host, &second);
     assert_eq!(certificates(&second), certificates(&first.host));
@@ -66,7 +66,7 @@ fn older_backup_takes_nothing_back() {
     host.run_ok(OURS.server, &["-i"]);
     host.run_ok(OURS.server, &["--bundle", "-n", "c"]);
     host.run_ok(OURS.server, &["--backup", FILE]);
-    host.run_ok(OURS.server, &["--revoke", "-n", "c"]);
+    host.tool_ok(&["certs", "revoke", "--yes", "c"]);
     let before = certificates(&host);
     host.run_ok(OURS.server, &["--restore", FILE]);
     assert_eq!(certificates(&host), before);

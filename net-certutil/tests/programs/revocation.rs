@@ -1,4 +1,4 @@
-//! Tests `--revoke`: the server rejects a revoked certificate and signs no new one for its key.
+//! Tests `certs revoke`: the server rejects a revoked certificate and signs no new one for its key.
 
 use crate::host::{AUTHORITY, Host, OURS, REQUEST, SERVER_DB, enrolled, signed};
 use libqdevice::certs::read_deny_list;
@@ -9,24 +9,23 @@ fn revokes_all_certificates_and_keys_of_cluster() {
     let Some(host) = enrolled() else {
         return;
     };
-    host.run_ok(OURS.server, &["--renew", "-n", "c"]);
-    let output = host.run_ok(OURS.server, &["--revoke", "-n", "c"]);
+    host.tool_ok(&["certs", "renew", "c", "--shared"]);
+    let output = host.tool_ok(&["certs", "revoke", "--yes", "c"]);
     assert_eq!(output.matches("Revoked: ").count(), 2, "{output}");
     let dir = host.path("qnetd/nssdb");
     // An ECDSA signature has two forms, and each gives another fingerprint.
     assert_eq!(read_deny_list(&dir).unwrap().fingerprints().len(), 4);
     let files = host.files("qnetd/nssdb");
     assert_eq!(files["revoked.txt"], files["cert9.db"]);
-    let again = host.run_ok(OURS.server, &["--revoke", "-n", "c"]);
+    let again = host.tool_ok(&["certs", "revoke", "--yes", "c"]);
     assert_eq!(again.matches("Already revoked: ").count(), 2, "{again}");
-    let listed = host.run_ok(OURS.server, &["--list"]);
+    let listed = host.tool_ok(&["certs", "list"]);
     assert_eq!(listed.matches("revoked\n").count(), 2, "{listed}");
-    for args in [
-        &["--renew", "-n", "c"][..],
-        &["-s", "-c", REQUEST, "-n", "c"],
+    for (refused, exit) in [
+        (host.tool(&["certs", "renew", "c", "--shared"]), 4),
+        (host.run(OURS.server, &["-s", "-c", REQUEST, "-n", "c"]), 1),
     ] {
-        let refused = host.run(OURS.server, args);
-        assert_eq!(refused.exit, Some(1), "{refused:?}");
+        assert_eq!(refused.exit, Some(exit), "{refused:?}");
         let reason = "which is revoked. Create a new key and request on a node";
         assert!(refused.err.contains(reason), "{refused:?}");
     }
@@ -48,7 +47,7 @@ fn lists_both_forms_under_every_curve_of_nss() {
         );
         host.run_ok("sh", &["-ec", &create]);
         host.run_ok(OURS.server, &["--bundle", "-n", "c"]);
-        host.run_ok(OURS.server, &["--revoke", "-n", "c"]);
+        host.tool_ok(&["certs", "revoke", "--yes", "c"]);
         let list = read_deny_list(&host.path("qnetd/nssdb")).unwrap();
         assert_eq!(list.fingerprints().len(), 2, "{curve}");
     }
@@ -60,9 +59,9 @@ fn revokes_by_file_or_fingerprint() {
         return;
     };
     fs::write(host.path("qnetd/nssdb/revoked.txt"), "# mine\n").unwrap();
-    host.run_ok(OURS.server, &["--revoke", "-c", &signed("c")]);
+    host.tool_ok(&["certs", "revoke", "--yes", "--file", &signed("c")]);
     let unknown = "AB:".repeat(31) + "AB";
-    let output = host.run_ok(OURS.server, &["--revoke", "--fingerprint", &unknown]);
+    let output = host.tool_ok(&["certs", "revoke", "--yes", "--fingerprint", &unknown]);
     assert!(output.contains("an unknown certificate"), "{output}");
     let text = fs::read_to_string(host.path("qnetd/nssdb/revoked.txt")).unwrap();
     assert!(text.starts_with("# mine\n"), "{text}");
@@ -77,27 +76,27 @@ fn rejects_revoking_other_certificates() {
     let other = enrolled().unwrap();
     fs::copy(other.path("qnetd/nssdb/cluster-c.crt"), host.path("other")).unwrap();
     for (args, exit, expected) in [
-        (&["-n", "d"][..], 1, "There is no certificate for cluster"),
+        (&["d"][..], 4, "There is no certificate for cluster"),
         (
-            &["-c", AUTHORITY],
-            1,
+            &["--file", AUTHORITY],
+            4,
             "Only cluster certificates can be revoked",
         ),
         (
-            &["-c", "/etc/corosync/other"],
-            1,
+            &["--file", "/etc/corosync/other"],
+            4,
             "issued by a different CA. If that is an intermediate CA",
         ),
-        (&["-c", "/absent"], 2, "Can't open certificate file /absent"),
-        (&[], 2, "You have to specify what to revoke"),
         (
-            &["-n", "c", "-c", AUTHORITY],
-            2,
-            "You have to specify what to revoke",
+            &["--file", "/absent"],
+            4,
+            "Can't open certificate file /absent",
         ),
+        (&[], 1, "required arguments were not provided"),
+        (&["c", "--file", AUTHORITY], 1, "cannot be used with"),
     ] {
-        let args = [&["--revoke"], args].concat();
-        let refused = host.run(OURS.server, &args);
+        let args = [&["certs", "revoke", "--yes"], args].concat();
+        let refused = host.tool(&args);
         assert_eq!(refused.exit, Some(exit), "{args:?}: {refused:?}");
         assert!(refused.err.contains(expected), "{args:?}: {refused:?}");
     }
@@ -109,13 +108,13 @@ fn revokes_certificates_of_one_node() {
     let Some(server) = enrolled() else {
         return;
     };
-    let revoke = |node| server.run(OURS.server, &["--revoke", "-n", "c", "--node", node]);
+    let revoke = |node| server.tool(&["certs", "revoke", "--yes", "c", "--node", node]);
     let shared = revoke("bundle");
-    assert_eq!(shared.exit, Some(1), "{shared:?}");
+    assert_eq!(shared.exit, Some(4), "{shared:?}");
     assert!(shared.err.contains("Its nodes share one"), "{shared:?}");
     server.run_ok(OURS.server, &["--bundle", "-n", "c"]);
     let unknown = revoke("n1");
-    assert_eq!(unknown.exit, Some(1), "{unknown:?}");
+    assert_eq!(unknown.exit, Some(4), "{unknown:?}");
     let known = "no certificate for node \"n1\". Nodes with certificates: bundle\n";
     assert!(unknown.err.contains(known), "{unknown:?}");
     let revoked = revoke("bundle");
@@ -124,14 +123,24 @@ fn revokes_certificates_of_one_node() {
         revoked.out.contains("certificate of node bundle"),
         "{revoked:?}"
     );
-    let listed = server.run_ok(OURS.server, &["--list"]);
+    let listed = server.tool_ok(&["certs", "list"]);
     assert_eq!(listed.matches("revoked\n").count(), 1, "{listed}");
-    for args in [
-        &["--revoke", "--node", "n1"][..],
-        &["--list", "--node", "n1"],
-    ] {
-        assert_eq!(server.run(OURS.server, args).exit, Some(2), "{args:?}");
-    }
+    let without_cluster = server.tool(&["certs", "revoke", "--yes", "--node", "n1"]);
+    assert_eq!(without_cluster.exit, Some(1), "{without_cluster:?}");
+}
+
+#[test]
+fn revokes_in_another_database() {
+    let Some(host) = enrolled() else {
+        return;
+    };
+    host.run_ok("cp", &["-a", SERVER_DB, "/etc/corosync/copy"]);
+    let revoke = |dir| host.tool_ok(&["certs", "revoke", "c", "--yes", "--database", dir]);
+    let warning = "uses a different database";
+    assert!(revoke("/etc/corosync/copy").contains(warning));
+    assert!(host.path("copy/revoked.txt").exists());
+    assert!(!host.path("qnetd/nssdb/revoked.txt").exists());
+    assert!(!revoke("/etc/corosync/copy/../qnetd/nssdb").contains(warning));
 }
 
 #[test]
@@ -142,16 +151,15 @@ fn revoking_one_certificate_ends_tokens_of_its_cluster() {
     let name = "o'brien";
     server.run_ok(OURS.server, &["-i"]);
     server.run_ok(OURS.server, &["--bundle", "-n", name]);
-    let token = ["--token", "--add", "-n", name, "--host", "h"];
-    server.run_ok(OURS.server, &token);
-    let listed = server.run_ok(OURS.server, &["--list"]);
+    server.tool_ok(&["certs", "renew", name, "--host", "h"]);
+    let listed = server.tool_ok(&["certs", "list"]);
     let (_, of_cluster) = listed.split_once(name).unwrap();
     let (_, fingerprint) = of_cluster.split_once("Fingerprint:").unwrap();
     let fingerprint = fingerprint.split_whitespace().next().unwrap();
-    let output = server.run_ok(OURS.server, &["--revoke", "--fingerprint", fingerprint]);
+    let output = server.tool_ok(&["certs", "revoke", "--yes", "--fingerprint", fingerprint]);
     let ended = "Tokens revoked for cluster \"o'brien\": 1\n";
     assert!(output.contains(ended), "{output}");
-    let again = server.run_ok(OURS.server, &["--revoke", "-n", name]);
+    let again = server.tool_ok(&["certs", "revoke", "--yes", name]);
     assert!(again.contains("Already revoked: "), "{again}");
 }
 
@@ -164,9 +172,11 @@ fn names_certificates_in_another_case() {
     for name in ["homelab", "HomeLab"] {
         host.run_ok(OURS.server, &["--bundle", "-n", name]);
     }
-    let revoke = || host.run(OURS.server, &["--revoke", "-n", "HomeLab"]).err;
+    let revoke = || host.tool(&["certs", "revoke", "--yes", "HomeLab"]).out;
     let warning = revoke();
-    assert!(warning.contains("--revoke -n homelab"), "{warning}");
-    crate::remedies::follow(&host, &warning);
-    assert_eq!(revoke(), "");
+    assert!(warning.contains("certs revoke homelab"), "{warning}");
+    let fix = crate::remedies::proposed(&warning).unwrap();
+    let words: Vec<&str> = fix.split(' ').skip(1).chain(["--yes"]).collect();
+    host.tool_ok(&words);
+    assert!(!revoke().contains("Warning"));
 }

@@ -139,7 +139,7 @@ fn bundle_can_have_any_nickname() {
     );
     host.run_ok(OURS.node, &["--renew"]);
     // As in NSS, a new certificate of the same subject gets the nickname of the old one.
-    old.run_ok(OURS.server, &["--renew", "-n", "c"]);
+    old.tool_ok(&["certs", "renew", "c", "--shared"]);
     old.run_ok("sh", &["-c", &rename]);
     old.run_ok(OURS.node, &["-m", "-c", &other]);
     let named = old.run_ok("certutil", &["-L", "-d", NODE_DB]);

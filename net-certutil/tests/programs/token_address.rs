@@ -19,11 +19,10 @@ fn run(host: &Host, script: &str) -> String {
     let script = format!(
         "exec 2>&1; hostname server; ip link add one type veth peer name two
          for it in lo one two; do ip link set $it up; done
-         token() {{ {} --token -n \"$@\"; }}
+         token() {{ tool -s >/dev/null 2>&1 || daemon; tool token \"$@\"; }}
          tool() {{ {tool} \"$@\"; }}
          daemon() {{ {} -f \"$@\" 2>/dev/null & trap 'kill $!; wait' EXIT; timeout 30 sh -c 'until {tool} -s; do sleep 0.1; done'; }}
          {script}",
-        OURS.server,
         ours("corosync-qnetd").display(),
         tool = ours("corosync-qnetd-tool").display()
     );
@@ -112,14 +111,12 @@ fn warns_of_the_firewall_of_its_family() {
         let rules = format!(
             "table {family} own {{ chain first {{ type filter hook input priority 0; policy drop; }}; }}"
         );
-        for command in ["token", "daemon; tool token"] {
-            for (address, warning) in [
-                (closed, Some("The firewall blocks port 5403")),
-                (open, None),
-            ] {
-                let script = format!("{IPV4}; {IPV6}; nft '{rules}'; {command} a --host {address}");
-                assert_token(&run(&host, &script), address, warning);
-            }
+        for (address, warning) in [
+            (closed, Some("The firewall blocks port 5403")),
+            (open, None),
+        ] {
+            let script = format!("{IPV4}; {IPV6}; nft '{rules}'; token a --host {address}");
+            assert_token(&run(&host, &script), address, warning);
         }
     }
 }
@@ -150,10 +147,8 @@ fn warns_of_rules_that_it_cannot_judge() {
         return;
     }
     let rules = "iptables -P INPUT DROP; iptables -A INPUT -i docker0 -j ACCEPT";
-    for command in ["token", "daemon; tool token"] {
-        let output = run(&host, &format!("{IPV4}; {rules}; {command} a"));
-        assert_token(&output, "10.9.0.1", Some("may be blocking port 5403"));
-    }
+    let output = run(&host, &format!("{IPV4}; {rules}; token a"));
+    assert_token(&output, "10.9.0.1", Some("may be blocking port 5403"));
 }
 
 #[test]

@@ -1,5 +1,4 @@
-//! The commands of `corosync-qnetd-tool` that share their procedures with
-//! `corosync-qnetd-certutil`.
+//! The commands of `corosync-qnetd-tool` that work on the certificate database.
 
 use crate::arbiter::{Arbiter, join};
 use crate::host::{Host, OURS, RunResult};
@@ -122,30 +121,6 @@ fn backup_replaces_an_earlier_one_with_consent() {
     assert_fails_alike(&host, line, "revocations that the arbiter does not have");
 }
 
-#[test]
-fn both_programs_list_and_revoke_alike() {
-    let Some(host) = Host::new() else {
-        return;
-    };
-    host.enrol(OURS, OURS, "c");
-    assert_eq!(
-        tool(&host, "certs list").out,
-        host.run_ok(OURS.server, &["--list"])
-    );
-    assert_eq!(
-        tool(&host, "certs list --json").out,
-        host.run_ok(OURS.server, &["--list", "--json"])
-    );
-    let revoked = host
-        .clone_host()
-        .run_ok(OURS.server, &["--revoke", "-n", "c"]);
-    let by_tool = tool(&host, "certs revoke c --yes");
-    assert!(
-        by_tool.out.contains(revoked.lines().next().unwrap()),
-        "{by_tool:?}"
-    );
-}
-
 /// The network namespace has no route to the outside.
 #[test]
 fn token_has_only_address_of_server() {
@@ -160,13 +135,15 @@ fn token_has_only_address_of_server() {
     ] {
         let script = format!(
             "hostname server; ip link set lo up; ip link add one type veth peer name two; ip link set one up; \
-             for it in {addresses}; do ip address add $it dev one; done; exec {} --token -n c",
-            OURS.server
+             for it in {addresses}; do ip address add $it dev one; done; {} -f & trap 'kill $!' EXIT; \
+             timeout 30 sh -c 'until {tool} -s; do sleep 0.1; done'; {tool} token c",
+            ours("corosync-qnetd").display(),
+            tool = ours("corosync-qnetd-tool").display()
         );
         let result = host.run("unshare", &["-n", "-u", "sh", "-ec", &script]);
         match expected {
             Some(address) => assert!(
-                result.out.contains(&format!("--join {address}")),
+                result.out.contains(&format!("join {address}")),
                 "{result:?}"
             ),
             None => assert!(result.err.contains("Add --host"), "{result:?}"),
@@ -225,15 +202,23 @@ fn sync_follows_every_rename() {
     host.run_ok(OURS.server, &["-i"]);
     for (option, file) in [("--backup", "a"), ("--move", "b"), ("--restore", "a")] {
         let line = format!(
-            "cd /etc/corosync && strace -y -o trace -e trace=/rename,fsync {} {option} {file}",
+            "cd /etc/corosync && strace -y -o trace -e trace=/rename,linkat,fsync {} {option} {file}",
             OURS.server
         );
         host.run_ok("sh", &["-c", &line]);
         let trace = fs::read_to_string(host.path("trace")).unwrap();
-        assert!(trace.contains("rename"), "{option}: {trace}");
+        // A new backup has no name until it is linked.
+        let is_rename = |call: &str| {
+            (call.starts_with("rename") || call.starts_with("linkat")) && call.ends_with("= 0")
+        };
+        assert!(trace.lines().any(is_rename), "{option}: {trace}");
+        let syncs_keys = |call: &str| call.starts_with("fsync") && call.contains("/key4.db>");
+        assert_eq!(trace.lines().any(syncs_keys), option == "--restore");
         for (call, next) in trace.lines().zip(trace.lines().skip(1)) {
-            let is_rename = call.starts_with("rename") && call.ends_with("= 0");
-            assert!(!is_rename || next.starts_with("fsync"), "{option}: {trace}");
+            assert!(
+                !is_rename(call) || next.starts_with("fsync"),
+                "{option}: {trace}"
+            );
         }
     }
 }

@@ -1,7 +1,7 @@
-//! Tests that nothing is issued if its text cannot be written, for example on a full disk.
+//! Tests that a command fails if its output cannot be written, for example on a full disk.
 
 use crate::arbiter::{Arbiter, join};
-use crate::host::{Host, OURS, RunResult};
+use crate::host::{Host, OURS, RunResult, enrolled, tool};
 use std::fs;
 use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
@@ -20,25 +20,23 @@ fn on_full_disk(server: &Host, args: &str) -> RunResult {
 }
 
 #[test]
-fn unwritten_token_is_not_created() {
-    let Some(server) = server() else {
+fn unwritten_token_is_an_error() {
+    let Some(server) = Arbiter::start() else {
         return;
     };
     for json in ["", "--json"] {
-        let result = on_full_disk(&server, &format!("--token -n c --host h {json}"));
-        assert_eq!(result.exit, Some(1), "{result:?}");
-        let reason =
-            "Cannot write the output: No space left on device (os error 28). No token was created";
+        let line = format!("exec {} token c --host h {json} > /dev/full", tool());
+        let result = server.host.run("sh", &["-c", &line]);
+        assert_eq!(result.exit, Some(4), "{result:?}");
+        let reason = "Cannot print the result: No space left on device";
         assert!(result.err.contains(reason), "{result:?}");
-        let ended = server.run_ok(OURS.server, &["--revoke-tokens", "-n", "c"]);
-        assert!(ended.ends_with("\": 0\n"), "{ended}");
     }
     // The reader has ended.
     let (reader, writer) = UnixStream::pair().unwrap();
     drop(reader);
-    let mut command = server.command(OURS.server, &["--token", "-n", "c", "--host", "h"]);
+    let mut command = server.host.command(tool(), &["token", "c", "--host", "h"]);
     let output = command.stdout(OwnedFd::from(writer)).output().unwrap();
-    assert_eq!(output.status.code(), Some(1), "{output:?}");
+    assert_eq!(output.status.code(), Some(4), "{output:?}");
 }
 
 #[test]
@@ -52,7 +50,7 @@ fn unwritten_bundle_has_no_certificate() {
         result.err.contains("Delete the incomplete text"),
         "{result:?}"
     );
-    let listed = server.run_ok(OURS.server, &["--list"]);
+    let listed = server.tool_ok(&["certs", "list"]);
     assert!(!listed.contains("Cluster:"), "{listed}");
     let again = server.run(OURS.server, &["--bundle", "-n", "c"]);
     assert_eq!((again.exit, &*again.err), (Some(0), ""));
@@ -60,11 +58,14 @@ fn unwritten_bundle_has_no_certificate() {
 
 #[test]
 fn unwritten_report_is_an_error() {
-    let Some(server) = server() else {
+    let Some(node) = enrolled() else {
         return;
     };
     for (args, exit) in [("--list", 1), ("--list --json", 1), ("--check", 3)] {
-        let result = on_full_disk(&server, args);
+        let result = node.run(
+            "sh",
+            &["-c", &format!("exec {} {args} > /dev/full", OURS.node)],
+        );
         assert_eq!(result.exit, Some(exit), "{result:?}");
         assert!(
             result.err.starts_with("Cannot write the output"),
@@ -72,8 +73,8 @@ fn unwritten_report_is_an_error() {
         );
     }
     // The reader may close the pipe: `--list | head -1`.
-    let line = format!("{} --list | head -1; echo ${{PIPESTATUS[0]}}", OURS.server);
-    let result = server.run("bash", &["-c", &line]);
+    let line = format!("{} --list | head -1; echo ${{PIPESTATUS[0]}}", OURS.node);
+    let result = node.run("bash", &["-c", &line]);
     assert!(result.out.ends_with("\n0\n"), "{result:?}");
 }
 

@@ -3,14 +3,13 @@
 use super::conf::Edit;
 use crate::refusal::{enrol, token_words};
 use crate::site::{Addresses, Daemon, is_of_family, resolve};
-use corosync_net_certutil::{Demand, NodeCertificates};
+use corosync_net_certutil::{Demand, NodeCertificates, ServerFault};
 use libqdevice::base::{Millis, Protection, TlsSupport, shell_word};
 use libqdevice::client::ClientConfig;
-use libqdevice::corosync_conf::Remedy;
 use libqdevice::io::os_error::Plain;
-use libqdevice::report::Code;
 use libqdevice::report::checks::{Finding, Severity, worst};
 use libqdevice::report::fix::{Fix, Place, Step, by_hand};
+use libqdevice::report::{Code, Exclusion};
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpStream, UdpSocket};
 use std::time::Duration;
@@ -29,11 +28,12 @@ pub(super) fn test(
     let mut questions = Vec::new();
     for server in config.each_server() {
         let source = format!("the arbiter {}", server.host.escape_debug());
+        let daemon = daemon.clone();
         questions.push(ask(&source, move || {
-            unlisted(|| test_server(&server, edit))
+            unlisted(|| test_server(&server, &daemon, edit))
         }));
     }
-    let mut certificates = certificates(config, daemon, edit, check);
+    let mut certificates = certificates(config, daemon, check);
     let mut addresses = Addresses::new();
     let mut findings = Vec::new();
     for (found, finding) in questions.into_iter().filter_map(|one| one.answer().ok()) {
@@ -44,6 +44,10 @@ pub(super) fn test(
         // The check of the certificates has found the same.
         let same = [Code::NameUnresolved, Code::ServerUnreachable];
         certificates.retain(|finding| !same.contains(&finding.code));
+    }
+    if findings.iter().any(is_exclusion) {
+        // That finding names both settings, and its fix takes precedence.
+        certificates.retain(|finding| finding.code != Code::TlsOff);
     }
     findings.extend(certificates);
     (addresses, findings)
@@ -59,7 +63,7 @@ pub(super) fn test_without_connecting(
     let names = servers.iter().map(|one| one.host.clone()).collect();
     let question = ask("the lookup of arbiter names", || resolve(names));
     let demand = demand(daemon);
-    let certificates = certificates(config, daemon, edit, move |it| it.check_files(demand));
+    let certificates = certificates(config, daemon, move |it| it.check_files(demand));
     let addresses = question.answer().unwrap_or_default();
     // A late name has a finding of its own. The daemon would wait longer for it.
     let findings = servers
@@ -88,13 +92,64 @@ fn demand(daemon: &Daemon) -> Demand {
     }
 }
 
-fn test_server(config: &ClientConfig, edit: Edit) -> (Addresses, Finding) {
+fn test_server(config: &ClientConfig, daemon: &Daemon, edit: Edit) -> (Addresses, Finding) {
     let addresses = within(NAME_TIMEOUT, || resolve([config.host.clone()].into()));
-    let finding = match usable_addresses(config, &addresses, edit) {
-        Ok(usable) => connect(&config.host, &usable),
+    let reached = usable_addresses(config, &addresses, edit).and_then(|usable| connect(&usable));
+    let finding = match reached {
+        Ok(address) => match find_exclusion(config, daemon, address) {
+            Some(exclusion) => exclusion.finding(),
+            None => Finding::ok(format!(
+                "The arbiter {} accepts connections at {address}",
+                config.host.escape_debug()
+            )),
+        },
         Err(finding) => finding,
     };
     (addresses, finding)
+}
+
+/// Finds out why an arbiter that answers at `address` excludes this node.
+///
+/// Only the daemon can learn that other nodes own the cluster's name, because a trial that asked
+/// for admission could take the place of a node.
+fn find_exclusion(
+    config: &ClientConfig,
+    daemon: &Daemon,
+    address: SocketAddr,
+) -> Option<Exclusion> {
+    let cluster = config.cluster_name.to_text().0;
+    if let Some(report) = daemon.report() {
+        let mut servers = report.all_servers().into_iter();
+        if let Some(server) = servers.find(|one| one.host == config.host) {
+            let exclusion = Exclusion::by(&server, &cluster);
+            let works = server.is_connected() && report.server.tls == config.tls;
+            if works || exclusion.is_some() {
+                return exclusion;
+            }
+        }
+    }
+    let trial = daemon.certificates().check_server(
+        &address.ip().to_string(),
+        config.port,
+        &config.cluster_name,
+        config.tls,
+        daemon.verified_arbiters.contains(&config.host),
+    );
+    // The check of the certificates explains the other faults.
+    let Err(ServerFault::Mismatch(mismatch)) = trial else {
+        return None;
+    };
+    Exclusion::new(mismatch.into(), &config.host, config.port, &cluster)
+}
+
+/// Whether the result of a test connection is an [`Exclusion`].
+fn is_exclusion(finding: &Finding) -> bool {
+    [
+        Code::TlsDiffers,
+        Code::CertificateRequired,
+        Code::NameShared,
+    ]
+    .contains(&finding.code)
 }
 
 /// Returns the addresses of a server, or the reason why this node can reach none.
@@ -151,9 +206,8 @@ fn usable_addresses(
     Ok(addresses)
 }
 
-/// Connects to all addresses of a server.
-fn connect(host: &str, addresses: &[SocketAddr]) -> Finding {
-    let shown = host.escape_debug();
+/// Connects to all addresses of a server. Returns the first one that accepts the connection.
+fn connect(addresses: &[SocketAddr]) -> Result<SocketAddr, Finding> {
     let mut attempts = Vec::new();
     for &address in addresses {
         attempts.push(ask(&address.to_string(), move || {
@@ -166,15 +220,11 @@ fn connect(host: &str, addresses: &[SocketAddr]) -> Finding {
             .answer()
             .unwrap_or(Err(io::ErrorKind::TimedOut.into()))
         {
-            Ok(_) => {
-                return Finding::ok(format!(
-                    "The arbiter {shown} accepts connections at {address}"
-                ));
-            }
+            Ok(_) => return Ok(*address),
             Err(error) => reasons.push(format!("{address}: {}", Plain(&error))),
         }
     }
-    Finding::error(
+    Err(Finding::error(
         Code::ServerUnreachable,
         format!("Cannot connect to the arbiter: {}", reasons.join("; ")),
         Fix::new([
@@ -186,7 +236,7 @@ fn connect(host: &str, addresses: &[SocketAddr]) -> Finding {
                 "open the port in its firewall (corosync-qnetd-tool doctor shows how)".to_owned(),
             ),
         ]),
-    )
+    ))
 }
 
 /// Asks the kernel for a route. Connecting a UDP socket sends no packet.
@@ -203,17 +253,13 @@ fn has_route(address: &SocketAddr) -> bool {
 fn certificates(
     config: &ClientConfig,
     daemon: &Daemon,
-    edit: Edit,
     check: impl FnOnce(&NodeCertificates) -> Vec<Finding> + Send + 'static,
 ) -> Vec<Finding> {
     if config.tls == TlsSupport::Unsupported {
-        let require =
-            edit.remedy_for_device(Remedy::Set("quorum.device.net.tls", "required".to_owned()));
         return vec![Finding::warning(
             Code::TlsOff,
             "corosync.conf sets tls: off, so anyone on the network path can tamper with votes",
             Fix::from(enrol(config, Place::EveryNode))
-                .then(require.steps().to_vec())
                 .or("If the arbiter runs the C version, update it first"),
         )];
     }

@@ -49,15 +49,18 @@ fn predict(situation: &Situation, part: Option<&[NodeId]>) -> Option<Forecast> {
 pub(super) type Rows = Vec<(SingleFailure, usize)>;
 
 /// An error says why the rows are unknown.
-pub(super) fn rows(situation: &Situation, view: &QuorumView) -> Result<Rows, Doubt> {
+pub(super) fn rows(
+    situation: &Situation,
+    view: &QuorumView,
+    forecast: Option<&Forecast>,
+) -> Result<Rows, Doubt> {
     if view.has_flag("auto-tie-breaker") {
         return Err(Doubt::AutoTieBreaker);
     }
     if !situation.has_device() {
         return Ok(rows_without_device(view, &situation.members()));
     }
-    let forecast = forecast(situation).ok_or(Doubt::NoReport)?;
-    let predictions = forecast.predictions.iter();
+    let predictions = forecast.ok_or(Doubt::NoReport)?.predictions.iter();
     Ok(predictions
         .map(|one| (one.failure.clone(), one.serving_parts()))
         .collect())

@@ -22,6 +22,8 @@ pub(super) fn add(situation: &Situation, findings: &mut Vec<Finding>) {
             if (health.code, health.severity) == (Code::ArbiterMissing, Severity::Warning) {
                 excuse_lost_arbiters(&report, findings);
             }
+            // A test connection repeats the daemon's reason for an exclusion.
+            findings.retain(|one| one.code != health.code || !health.text.ends_with(&one.text));
             if health.severity == Severity::Ok {
                 findings.push(health);
                 findings.extend(report.agreement.map(|agreement| {
@@ -91,6 +93,7 @@ fn beside_causes(mut health: Finding, is_quorate: bool, causes: &[Finding]) -> O
 
 pub(super) fn prevents_connection(finding: &Finding) -> bool {
     let codes = [
+        Code::CertificateRequired,
         Code::Clock,
         Code::ClusterCertificateExpiry,
         Code::DatabaseUnusable,
@@ -101,6 +104,7 @@ pub(super) fn prevents_connection(finding: &Finding) -> bool {
         Code::NotQnetd,
         Code::RestartDaemon,
         Code::ServerUnreachable,
+        Code::TlsDiffers,
         Code::TlsFailed,
         Code::TlsOff,
         Code::TlsStalls,

@@ -16,7 +16,9 @@ use libqdevice::base::NodeId;
 use libqdevice::corosync_conf::{CorosyncConf, Remedy};
 use libqdevice::report::checks::{Finding, Severity};
 use libqdevice::report::fix::by_hand;
-use libqdevice::report::{BackingServer, Code, DeviceReport, QuorumView, SingleFailure};
+use libqdevice::report::{
+    BackingServer, Code, DeviceReport, Prediction, QuorumView, SingleFailure,
+};
 use serde::Serialize;
 use std::collections::BTreeSet;
 use tool_common::doctor::is_unchecked;
@@ -130,7 +132,8 @@ impl Assessment {
     }
 
     fn with_quorum(situation: &Situation, view: &QuorumView, findings: &[Finding]) -> Self {
-        let rows = rows(situation, view);
+        let forecast = forecast(situation);
+        let rows = rows(situation, view, forecast.as_ref());
         let fatal = rows.as_ref().ok().map(|rows| {
             let stopping = rows.iter().filter(|(_, serving)| *serving == 0);
             stopping
@@ -141,7 +144,7 @@ impl Assessment {
         if let Some(fatal @ [_, ..]) = fatal.as_deref() {
             predicted.push(Harm::ClusterStops(fatal.to_vec()));
         }
-        predicted.extend(stopping_members(situation));
+        predicted.extend(forecast.and_then(|forecast| stopping_members(forecast.predictions)));
         if view.has_flag("two-node") {
             predicted.push(Harm::TwoNode);
         } else if rows.iter().flatten().any(|(_, serving)| *serving > 1) {
@@ -236,8 +239,7 @@ fn lacks_leases(situation: &Situation) -> bool {
 
 /// Finds the nodes that the failure of another machine stops, although others in their partition
 /// stay quorate.
-fn stopping_members(situation: &Situation) -> Option<Harm> {
-    let mut rows = forecast(situation)?.predictions;
+fn stopping_members(mut rows: Vec<Prediction>) -> Option<Harm> {
     rows.retain(|row| {
         let is_split = matches!(row.failure, SingleFailure::Split { .. });
         !is_split && !row.go_on.is_empty() && !row.stop.is_empty()

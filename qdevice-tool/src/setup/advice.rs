@@ -43,7 +43,10 @@ pub(crate) fn dry_run(site: &Site, step: &fix::Step) -> Result<Vec<String>> {
     } else {
         Wish::Join(Join::default())
     };
-    let mut answers = Answers::default();
+    let mut answers = Answers {
+        wants_tls: wish.has_token(),
+        ..Answers::default()
+    };
     for arbiter in node
         .iter()
         .flat_map(|node| arbiters_to_ask(*node, &wish, None))

@@ -6,7 +6,7 @@ use super::plan::{addresses, arbiters_to_ask, earlier_lists};
 use super::wish::{Address, Answer, Answers, Enrolled, Host, Wish};
 use crate::site::{Addresses, Node, Site, is_own_address, resolve};
 use corosync_net_certutil::{Enrolment, ServerFault, terms_of};
-use libqdevice::base::{ClusterName, NodeId};
+use libqdevice::base::{ClusterName, NodeId, TlsMismatch, TlsSupport};
 use libqdevice::certs::JoinToken;
 use libqdevice::client::{ClientConfig, JOINING_FILE};
 use libqdevice::io::os_error::Plain;
@@ -23,6 +23,7 @@ pub(super) fn ask(site: &Site, wish: &Wish, token: Option<&JoinToken>) -> Answer
     let mut answers = Answers {
         enrolment: token.map(|token| certificates.enrolment(token, cluster.as_deref())),
         has_new_ca: matches!(wish, Wish::Join(join) if join.enrolled == Some(Enrolled::WithOtherCa)),
+        wants_tls: wish.has_token(),
         ..Answers::default()
     };
     if let (Some(token), None) = (token, &cluster) {
@@ -35,7 +36,8 @@ pub(super) fn ask(site: &Site, wish: &Wish, token: Option<&JoinToken>) -> Answer
     };
     // The token of a repeated command may have expired, and the server would log its use as a
     // failure.
-    if answers.enrolment != Some(Enrolment::Accepted) || !node.has_used_device() {
+    let is_accepted = answers.enrolment == Some(Enrolment::Accepted);
+    if !is_accepted || !node.has_used_device() || node.has_tls_off() {
         answers.terms = token.and_then(|token| terms_of(token, cluster.as_deref()));
     }
     answers.hosts = find_hosts(node, wish);
@@ -46,18 +48,32 @@ pub(super) fn ask(site: &Site, wish: &Wish, token: Option<&JoinToken>) -> Answer
     let Ok(config) = node.present_device() else {
         return answers;
     };
+    let tls = match wish {
+        // With its certificate, the node can try the setting that the command gives it.
+        Wish::Join(join) if node.has_tls_off() && answers.wants_tls => {
+            if is_accepted || join.enrolled.is_some() {
+                TlsSupport::Required
+            } else {
+                TlsSupport::Unsupported
+            }
+        }
+        Wish::Join(_) | Wish::SetArbiters(_) | Wish::Remove => config.tls,
+    };
     let answer_of = |host: &str, port| match certificates.check_server(
         host,
         port,
         &config.cluster_name,
-        config.tls,
+        tls,
+        site.daemon.verified_arbiters.contains(host),
     ) {
         Ok(()) => Answer::Accepts,
         Err(fault @ ServerFault::Unreachable(_)) => Answer::Unreachable(fault.to_string()),
-        Err(fault @ ServerFault::NoTls) => Answer::WithoutTls(fault.to_string()),
-        Err(fault @ (ServerFault::Rejected(_) | ServerFault::Certificates(_))) => {
-            Answer::Rejects(fault.to_string())
-        }
+        Err(
+            fault @ (ServerFault::Mismatch(TlsMismatch::NodeHasNone)
+            | ServerFault::Rejected(_)
+            | ServerFault::Certificates(_)),
+        ) => Answer::Rejects(fault.to_string()),
+        Err(fault @ ServerFault::Mismatch(_)) => Answer::WithoutTls(fault.to_string()),
     };
     for arbiter in arbiters_to_ask(node, wish, answers.enrolment) {
         let answer = answer_of(&arbiter.host, arbiter.port);
@@ -141,7 +157,6 @@ fn new_arbiters(node: Node<'_>, wish: &Wish) -> Vec<Address> {
             Some(port) => Address::each(&set.hosts, port),
             None => Vec::new(),
         },
-        Wish::Configure(hosts, port) => Address::each(hosts, *port),
         Wish::Remove => Vec::new(),
     }
 }
@@ -221,7 +236,6 @@ fn find_hosts(node: Node<'_>, wish: &Wish) -> BTreeMap<String, Host> {
     let is_change = node.has_used_device() && arbiters.iter().any(|one| !present.contains(one));
     let asks_for_process = match wish {
         Wish::SetArbiters(_) => true,
-        Wish::Configure(..) => is_change || arbiters.len() > 1,
         Wish::Join(_) | Wish::Remove => is_change,
     };
     let describe = |arbiter: &Address| {
@@ -248,7 +262,7 @@ fn find_hosts(node: Node<'_>, wish: &Wish) -> BTreeMap<String, Host> {
                     // Such a server gives this node no vote.
                     Err(
                         ServerFault::Rejected(_)
-                        | ServerFault::NoTls
+                        | ServerFault::Mismatch(_)
                         | ServerFault::Certificates(_),
                     ) => {}
                 }

@@ -1,12 +1,10 @@
-//! The command lines of `join` and `remove`, and that for the certificate program.
+//! The command lines of `join` and `remove`.
 
 use super::procedure;
 use super::wish::{Address, Join, Wish};
 use crate::site::Votequorum;
-use clap::Parser;
 use corosync_net_certutil::read_token;
 use libqdevice::base::Algorithm;
-use std::ffi::OsString;
 use tool_common::change::{self, Change, ChangeOptions};
 use tool_common::cli::Context;
 use tool_common::tool::Exit;
@@ -87,28 +85,5 @@ pub(crate) fn end_wait_for_nodes(
 pub(crate) fn remove(context: &Context, votequorum: Votequorum, options: ChangeOptions) -> Exit {
     change::run(context, "remove", options, |change| {
         procedure::run(context, votequorum, change, Wish::Remove, None)
-    })
-}
-
-/// Arguments with which `corosync-qdevice-net-certutil --configure` calls the tool.
-#[derive(Debug, Parser)]
-struct ConfigureOptions {
-    port: u16,
-    #[arg(required = true)]
-    hosts: Vec<String>,
-    /// A token of the arbiter is on the standard input
-    #[arg(long)]
-    token: bool,
-    #[command(flatten)]
-    change: ChangeOptions,
-}
-
-/// The first argument is ignored.
-pub(crate) fn configure(context: &Context, votequorum: Votequorum, args: &[OsString]) -> Exit {
-    let options = ConfigureOptions::parse_from(args);
-    change::run(context, "configure", options.change, |change| {
-        let token = options.token.then(|| read_token("-")).transpose()?;
-        let wish = Wish::Configure(options.hosts, options.port);
-        procedure::run(context, votequorum, change, wish, token.as_ref())
     })
 }

@@ -63,7 +63,7 @@ pub(super) fn answering(
     let suspects: BTreeSet<Address> = lists.iter().flat_map(by_name).collect();
     let replies = |one: &Address| {
         let reply =
-            certificates.check_server(&one.host, one.port, cluster, TlsSupport::Unsupported);
+            certificates.check_server(&one.host, one.port, cluster, TlsSupport::Unsupported, false);
         !matches!(reply, Err(ServerFault::Unreachable(_)))
     };
     // Each lost arbiter can take seconds, while the services are down.

@@ -10,6 +10,7 @@ use crate::refusal::refuse;
 use crate::site::{Corosync, Node, Process, Site, TWO_NODE, Watchdog};
 use crate::watchdog::{self, Shortfall};
 use anyhow::Result;
+use libqdevice::base::TlsSupport;
 use libqdevice::client::ClientConfig;
 use libqdevice::corosync_conf::{Conflict, CorosyncConf};
 use libqdevice::report::fix::{self, Place, by_hand};
@@ -419,8 +420,14 @@ impl<'a> State<'a> {
                     .to_owned(),
             );
         }
-        let config = self.config(&self.file);
+        let mut config = self.config(&self.file);
         let daemon = &self.node.site.daemon;
+        // The planner guards this change, which is the purpose of the restart.
+        if let (Some(config), Some(report)) = (&mut config, daemon.report()) {
+            if self.answers.wants_tls && report.server.tls == TlsSupport::Unsupported {
+                config.tls = report.server.tls;
+            }
+        }
         let settings = config.and_then(|it| daemon.other_settings(&it));
         let is_slow = needs_vote && daemon.has_slow_heuristics();
         let stake = match (needs_vote, is_slow || settings.is_some()) {

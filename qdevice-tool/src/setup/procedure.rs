@@ -3,7 +3,7 @@
 use super::apply::Machine;
 use super::judge::{Standing, judge};
 use super::load::BUSY;
-use super::plan::plan;
+use super::plan::{plan, share_tls};
 use super::result;
 use super::retry::retry;
 use super::step::{Edit, Edits, Goal, Plan, Step};
@@ -171,11 +171,6 @@ impl Procedure<'_> {
             };
             let dangers = judge(&site, &answers, &[&plan.steps[..], &plan.by_hand].concat())?;
             let mut questions = [plan.questions.clone(), dangers.questions].concat();
-            if let (Some(danger), Goal::Configured) = (questions.first(), &plan.goal) {
-                bail!(
-                    "{danger}\nTo continue anyway, use corosync-qdevice-tool join or arbiters set, which can ask for confirmation"
-                );
-            }
             let mut notes = plan.notes.clone();
             let warnings = [plan.warnings.clone(), dangers.warnings].concat();
             if Change::has_terminal() {
@@ -255,8 +250,11 @@ impl Procedure<'_> {
             .conf
             .config(&node.conf.local, &site.daemon.settings)?
             .port;
-        let edit = Edit::SetArbiters(arbiters_of(&node.conf.local), Some(port));
-        conf_file::change(node.conf.file, &Edits(vec![edit]), self.change)
+        let mut edits = vec![Edit::SetArbiters(arbiters_of(&node.conf.local), Some(port))];
+        if self.wish.has_token() {
+            edits.extend(share_tls(node));
+        }
+        conf_file::change(node.conf.file, &Edits(edits), self.change)
     }
 
     /// Fails unless the site shows the effect of every step.

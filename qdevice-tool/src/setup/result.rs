@@ -272,7 +272,7 @@ pub(super) fn report_goal(site: &Site, goal: &Goal, change: &mut Change) -> Resu
                 node_of(site)?.conf.phrase(others)
             ));
         }
-        Goal::Running | Goal::Configured | Goal::Removed => {}
+        Goal::Running | Goal::Removed => {}
     }
     Ok(())
 }

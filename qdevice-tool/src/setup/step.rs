@@ -10,7 +10,7 @@ use tool_common::service::Start;
 #[derive(Debug, Clone)]
 pub(super) struct Plan {
     pub(super) steps: Vec<Step>,
-    /// Steps that the administrator or a second plan will take afterwards. They are judged too.
+    /// Steps that a second plan will take afterwards. They are judged too.
     pub(super) by_hand: Vec<Step>,
     /// Harm of the wish itself that the command sees, to which the administrator must agree. The
     /// judge adds that of the steps.
@@ -30,8 +30,6 @@ pub(super) enum Goal {
     Running,
     /// Only the file has changed, because corosync does not run.
     Stopped,
-    /// Only the file has changed, as the administrator has asked.
-    Configured,
     /// The daemon is off, but the device stays in the file until the daemons of these nodes are off
     /// too.
     DaemonOff(Vec<NodeId>),
@@ -85,8 +83,6 @@ pub(super) struct Edits(pub(super) Vec<Edit>);
 pub(super) enum Edit {
     AddDevice(Address, Algorithm),
     SetArbiters(Vec<String>, Option<u16>),
-    /// Adds a device or changes its arbiters, and ends every conflict with it.
-    SetDevice(Vec<String>, u16),
     Key(Remedy),
     RemoveDevice,
     SetTwoNode,
@@ -197,7 +193,6 @@ impl Edits {
                     conf.add_new_device(&arbiter.host, arbiter.port, *algorithm)?;
                 }
                 Edit::SetArbiters(hosts, port) => conf.set_arbiters(hosts, *port),
-                Edit::SetDevice(hosts, port) => drop(conf.add_device(&hosts.join(","), *port)?),
                 Edit::Key(remedy) => conf.apply(remedy),
                 Edit::RemoveDevice => conf.remove_device(),
                 Edit::SetTwoNode => conf.set_two_node(),

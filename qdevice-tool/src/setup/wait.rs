@@ -5,7 +5,7 @@ use crate::refusal::DOCTOR;
 use crate::site::{Node, Site, Votequorum, not_joined};
 use crate::{order, outcome, reports};
 use anyhow::{Context as _, Result, anyhow, bail};
-use libqdevice::base::{NodeId, Vote};
+use libqdevice::base::{NodeId, TlsSupport, Vote};
 use libqdevice::io::clock;
 use libqdevice::report::{
     AwaitedFor, BackingServer, DeviceReport, FailureCause, Health, QuorumView, check_take_over,
@@ -325,12 +325,16 @@ pub(super) fn state_of_daemon(
     // Nor does one without a record of the earlier arbiter, until this node has the vote. The new
     // arbiter shows it instead.
     let may_wait = is_deciding || replaces_server;
+    // The arbiter has disconnected the nodes that use no certificate yet, although they keep their
+    // votes for a moment.
+    let has_begun_tls = before.has_tls_off() && report.server.tls != TlsSupport::Unsupported;
+    let is_apart = |peer: NodeId| report.apart.iter().any(|apart| apart.node == peer);
     let mut behind = peers.clone();
     behind.retain(|peer| {
         !(view.is_device_alive(*peer) || may_wait && view.is_device_registered(*peer))
             || awaited.contains(peer)
             || votes_on_new_port && !view.has_vote(*peer)
-            || replaces_server && report.apart.iter().any(|apart| apart.node == *peer)
+            || (replaces_server || has_begun_tls) && is_apart(*peer)
     });
     if !behind.is_empty() {
         return Some(State::Behind(behind));

@@ -13,8 +13,6 @@ pub(super) enum Wish {
     Join(Join),
     SetArbiters(SetArbiters),
     Remove,
-    /// Only puts these arbiters into the file, for `--configure` of the certificate program.
-    Configure(Vec<String>, u16),
 }
 
 #[derive(Debug, Clone, Default)]
@@ -54,8 +52,13 @@ impl Wish {
         match self {
             Self::Join(Join { take_over, .. })
             | Self::SetArbiters(SetArbiters { take_over, .. }) => *take_over,
-            Self::Remove | Self::Configure(..) => false,
+            Self::Remove => false,
         }
+    }
+
+    /// Whether this is `join` with a token, even if the token has been used by now.
+    pub(super) const fn has_token(&self) -> bool {
+        matches!(self, Self::Join(join) if join.arbiter.is_some())
     }
 
     pub(super) fn note_terms(&mut self, terms: Option<Terms>) {
@@ -114,6 +117,8 @@ pub(super) struct Answers {
     pub(super) lost_at_restart: BTreeMap<String, String>,
     /// Whether this command has already got a certificate of another CA.
     pub(super) has_new_ca: bool,
+    /// Whether the command ends `tls: off` on purpose, if the node has that setting.
+    pub(super) wants_tls: bool,
     /// Whether this machine has no cluster, and is the arbiter of the token.
     pub(super) is_on_arbiter: bool,
     /// The node whose address this machine has. Only while corosync does not run, and so cannot say

@@ -48,6 +48,8 @@ pub(crate) struct Daemon {
     pub(crate) has_voted: bool,
     /// The arbiters in that file. The daemon also writes it if it has only met the other nodes.
     pub(crate) stored_arbiters: Vec<String>,
+    /// The arbiters that the daemon has used with TLS, and so refuses without it.
+    pub(crate) verified_arbiters: BTreeSet<String>,
     /// Whether the nodes have agreed on their arbiters, so that they change them together.
     pub(crate) has_agreement: bool,
     /// See [`INTERRUPTED_FILE`].
@@ -152,6 +154,7 @@ impl Daemon {
             waits_for_change: has_change_marker(),
             has_voted: Path::new(&settings.server_file).exists(),
             stored_arbiters: stored.hosts().map(str::to_owned).collect(),
+            verified_arbiters: stored.verified().clone(),
             is_interrupted: Path::new(INTERRUPTED_FILE).exists(),
             has_certificates: certificates(&settings).exist(),
             settings,

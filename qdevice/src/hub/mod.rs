@@ -29,9 +29,9 @@ use libqdevice::client::{
     Node, PROCESS_GROUP, QdeviceSettings, RunReport,
 };
 use libqdevice::events::{Delivery, NodeProblems, StoredAlarms};
+use libqdevice::io::background_file::BackgroundFile;
 use libqdevice::io::clock::{self, Alarm};
 use libqdevice::io::detach::Readiness;
-use libqdevice::io::health_file::HealthFile;
 use libqdevice::io::ipc_server::{Ipc, IpcEvent};
 use libqdevice::io::log::tell;
 use libqdevice::io::os_error::Numbered;
@@ -52,7 +52,7 @@ pub(crate) struct Hub<'a, C> {
     pub(crate) last_vote: LastVote,
     pub(crate) last_servers: LastServers,
     pub(crate) health_log: HealthLog,
-    pub(crate) health_file: HealthFile<StoredAlarms<NodeProblems>>,
+    pub(crate) health_file: BackgroundFile<StoredAlarms<NodeProblems>>,
     /// Whether the clean stop has been recorded.
     pub(crate) is_stopping: bool,
     /// Whether the device is being removed from this node.
@@ -155,7 +155,7 @@ impl<C: Corosync> Hub<'_, C> {
             let ended = match wakeup {
                 Wakeup::Stopping => {
                     self.record_stop().await;
-                    None
+                    self.report_end_of_tls().await
                 }
                 Wakeup::Mail(delivery) => {
                     self.on_delivery(delivery);
@@ -388,6 +388,10 @@ impl<C: Corosync> Hub<'_, C> {
             Action::RememberServer(id) => {
                 let hosts: Vec<&str> = self.node.hosts().collect();
                 self.last_servers.store(hosts[server], id, &hosts);
+            }
+            Action::RememberTls => {
+                let hosts: Vec<&str> = self.node.hosts().collect();
+                self.last_servers.store_verified(hosts[server]);
             }
             Action::StoreAgreement(state) => self.last_servers.store_agreement(state),
             Action::ForgetServers => {

@@ -3,11 +3,16 @@
 use super::{Ended, Hub};
 use crate::corosync::{Corosync, CsError, Event as CorosyncEvent};
 use crate::resolve::resolve_nodes;
-use libqdevice::base::NodeId;
+use libqdevice::base::{NodeId, TlsSupport};
 use libqdevice::client::{
     ClusterConfig, CmapSnapshot, Corosync as FromCorosync, Event, unresolved_names,
 };
 use libqdevice::io::{clock, proxmox, sbd};
+use std::time::Duration;
+use tokio::time::timeout;
+
+/// Time for which a stop waits for cmap, which does not reply during a membership change.
+const LAST_READ_TIME: Duration = Duration::from_millis(500);
 
 impl<C: Corosync> Hub<'_, C> {
     pub(super) async fn on_corosync(&mut self, event: CorosyncEvent) -> Option<Ended> {
@@ -73,6 +78,26 @@ impl<C: Corosync> Hub<'_, C> {
         let facts = self.vote_facts(nodes).await;
         self.handle(Event::Corosync(FromCorosync::Reloaded { config, facts }))
             .await
+    }
+
+    /// Applies a reload with `tls: off` whose notification the signal to stop has overtaken.
+    ///
+    /// The next process uses no certificate, so only this one can tell the servers that the cluster
+    /// no longer requires TLS.
+    pub(super) async fn report_end_of_tls(&mut self) -> Option<Ended> {
+        if self.node.config().profile.tls != TlsSupport::Required {
+            return None;
+        }
+        let Ok(Ok(snapshot)) = timeout(LAST_READ_TIME, self.corosync.snapshot()).await else {
+            return None;
+        };
+        let profile = ClusterConfig::from_cmap(&snapshot, self.settings)
+            .ok()?
+            .profile?;
+        if profile.tls != TlsSupport::Unsupported {
+            return None;
+        }
+        self.on_config(&snapshot).await
     }
 
     async fn vote_facts(&mut self, nodes: Vec<NodeId>) -> libqdevice::client::VoteFacts {

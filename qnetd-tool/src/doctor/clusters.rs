@@ -2,12 +2,12 @@ use super::cluster_names::{self, ip};
 use super::daemon::with_options;
 use super::verdict::Verdict;
 use crate::alarms;
-use libqdevice::base::{Algorithm, NodeId, Vote};
+use libqdevice::base::{Algorithm, NodeId, Vote, shell_command};
 use libqdevice::report::checks::{Finding, Severity, worst};
 use libqdevice::report::fix::by_hand;
 use libqdevice::report::{
     ClusterDiagnosis, ClusterReport, Code, Failure, Moment, RENAME_CLUSTER, ServerReport,
-    apart_fix, same_on_all_nodes,
+    apart_fix, rename_otherwise, same_on_all_nodes,
 };
 use std::collections::BTreeMap;
 use tool_common::words;
@@ -260,7 +260,23 @@ fn rejected(failure: &Failure) -> Finding {
         failure.text
     );
     let (code, remedy) = match failure.reason.as_str() {
-        "duplicate-node-id" => (Code::NameShared, by_hand(RENAME_CLUSTER)),
+        "duplicate-node-id" | "other-addresses" => (Code::NameShared, by_hand(RENAME_CLUSTER)),
+        "certificate-in-use" => (
+            Code::ClientRejected,
+            by_hand(format!(
+                "if that node belongs to the connected cluster, give it the same tls setting as the others, and \
+                 restart corosync-qdevice there. {}",
+                rename_otherwise()
+            )),
+        ),
+        "cluster-requires-tls" => (
+            Code::ClientRejected,
+            by_hand(format!(
+                "if this cluster has given up TLS, run {}. {}",
+                shell_command("corosync-qnetd-tool forget", failure.cluster.as_slice()),
+                rename_otherwise()
+            )),
+        ),
         "tie-breaker-differs" => (Code::SettingsDiffer, same_on_all_nodes("tie_breaker")),
         "algorithm-differs" => (Code::SettingsDiffer, same_on_all_nodes("algorithm")),
         "other-protocol" => (

@@ -78,41 +78,48 @@ pub(super) fn check_boot() -> Option<Finding> {
     })
 }
 
-/// Checks that only nodes with the certificate of their cluster can connect.
+/// Checks that the connected clusters are protected by their certificates.
 pub(super) fn check_tls(status: &ServerReport) -> Finding {
-    let (text, change) = match (status.tls, status.client_certificate_required) {
-        (TlsSupport::Required, true) => {
-            return Finding::ok(
-                "The arbiter only accepts nodes that present a certificate for their cluster",
-            );
-        }
-        (TlsSupport::Unsupported, _) => {
-            return Finding::warning(
-                Code::TlsOff,
-                "The arbiter is running with -s off, so anyone on the network path can tamper with votes",
-                by_hand(format!(
-                    "run corosync-qnetd-certutil -i if there is no certificate database yet. Next, {}. Finally, {ENROL}",
-                    with_options("set the option -s on")
-                )),
-            );
-        }
-        (_, false) => (
+    if status.tls == TlsSupport::Unsupported {
+        return Finding::warning(
+            Code::TlsOff,
+            "The arbiter is running with -s off, so anyone on the network path can tamper with votes",
+            by_hand(format!(
+                "run corosync-qnetd-certutil -i if there is no certificate database yet. Next, {}. Finally, {ENROL}",
+                with_options("set the option -s on")
+            )),
+        );
+    }
+    if !status.client_certificate_required {
+        let change = with_options("set the option -c on");
+        return Finding::warning(
+            Code::TlsOptional,
             "The arbiter is running with -c off, so anyone who can reach its port can connect as a node of any cluster",
-            "set the options -s req -c on",
-        ),
-        (TlsSupport::Supported, true) => (
-            "The arbiter is running with -s on, so clients can also connect without TLS and without a certificate",
-            "set the option -s req",
-        ),
-    };
-    let remedy = match status.clients.plain + status.clients.encrypted {
-        0 => with_options(change),
-        count => format!(
-            "first give every node a certificate, because the change would lock out the {count} connected without one: {ENROL}. Then {}",
-            with_options(change)
-        ),
-    };
-    Finding::warning(Code::TlsOptional, text, by_hand(remedy))
+            by_hand(match status.clients.encrypted {
+                0 => change,
+                count => format!(
+                    "first give every node a certificate, because the change could lock out the {count} that use TLS: {ENROL}. Then {change}"
+                ),
+            }),
+        );
+    }
+    if status.clients.plain > 0 {
+        return Finding::warning(
+            Code::TlsOptional,
+            format!(
+                "Nodes connected without TLS: {}. Anyone who can reach the arbiter's port can take their place",
+                status.clients.plain
+            ),
+            by_hand(format!(
+                "run corosync-qnetd-tool security to find their clusters. For each one, {ENROL}"
+            )),
+        );
+    }
+    Finding::ok(if status.tls == TlsSupport::Required {
+        "The arbiter only accepts nodes that present a certificate for their cluster"
+    } else {
+        "No node is connected without a certificate"
+    })
 }
 
 const ENROL: &str =
@@ -182,7 +189,10 @@ mod tests {
         let remedies = || {
             let down = Err(Failed::Connect(ErrorKind::NotFound.into()));
             let broken = Err(Failed::Connect(ErrorKind::TimedOut.into()));
-            let open = check_tls(&crate::fixture::server());
+            let open = check_tls(&ServerReport {
+                client_certificate_required: false,
+                ..crate::fixture::server()
+            });
             [check_daemon(&down, 0), check_daemon(&broken, 0), open]
                 .map(|finding| finding.remedy.unwrap())
         };
@@ -224,21 +234,22 @@ mod tests {
     }
 
     #[test]
-    fn required_tls_does_not_lock_out_nodes() {
+    fn default_options_warn_only_of_plain_nodes() {
         let mut status = crate::fixture::server();
-        let remedy = |status: &ServerReport| check_tls(status).remedy;
-        assert!(
-            remedy(&status)
-                .unwrap()
-                .starts_with("first give every node a certificate")
-        );
+        assert_eq!(status.tls, TlsSupport::Supported);
+        assert_eq!(check_tls(&status).code, Code::TlsOptional);
         status.clients.plain = 0;
-        assert!(
-            remedy(&status)
-                .unwrap()
-                .starts_with("set the option -s req")
-        );
-        status.tls = TlsSupport::Required;
-        assert_eq!(remedy(&status), None);
+        assert_eq!(check_tls(&status).remedy, None);
+    }
+
+    #[test]
+    fn fix_for_c_off_does_not_lock_out_nodes() {
+        let mut status = crate::fixture::server();
+        status.client_certificate_required = false;
+        let remedy = |status: &ServerReport| check_tls(status).remedy.unwrap();
+        status.clients.encrypted = 2;
+        assert!(remedy(&status).starts_with("first give every node a certificate"));
+        status.clients.encrypted = 0;
+        assert!(remedy(&status).starts_with("set the option -c on"));
     }
 }

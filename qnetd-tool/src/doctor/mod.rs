@@ -331,7 +331,6 @@ fn check_keys(places: &Places, user: Option<(u32, u32)>, checks: Checks) -> Vec<
     findings
 }
 
-/// Returns the findings of `--check`. Their fixes use this tool where it has a command.
 fn check_certificates(places: &Places, checks: Checks) -> Vec<Finding> {
     let database = places.database.to_string_lossy();
     let certificates = ServerCertificates::at(places.database.clone());
@@ -341,24 +340,7 @@ fn check_certificates(places: &Places, checks: Checks) -> Vec<Finding> {
         Checks::All => ask(&database, move || certificates.check()).answer(),
         Checks::OfStatus => Ok(certificates.check_own_files()),
     };
-    let mut findings = doctor::of_certificate_check(checked.unwrap_or_default(), &database);
-    for finding in &mut findings {
-        if let (Code::NoDatabase, Some(new_ca)) = (finding.code, &finding.remedy) {
-            // The packages create a database, so clusters may trust the CA that is missing.
-            let text = format!(
-                "put the database back. Alternatively, if you have a backup, stop corosync-qnetd, run corosync-qnetd-tool \
-                 restore FILE, and start it again. As a last resort, {new_ca}, after which all nodes must join again"
-            );
-            finding.remedy = Some(by_hand(text));
-        } else if finding.code == Code::ServerCertificateExpiry {
-            finding.remedy = Some(by_hand("run corosync-qnetd-tool certs renew"));
-        } else if finding.code == Code::ClusterCertificateExpiry {
-            finding.remedy = Some(by_hand(
-                "run corosync-qnetd-tool certs renew CLUSTER, then run the printed command on every node",
-            ));
-        }
-    }
-    findings
+    doctor::of_certificate_check(checked.unwrap_or_default(), &database)
 }
 
 /// Checks that the clock is synchronised. `None` if systemd does not know.

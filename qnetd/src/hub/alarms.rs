@@ -7,7 +7,7 @@ use libqdevice::base::{ClusterName, Millis, Time};
 use libqdevice::events::{
     ClusterHealth, Delivery, Event, EventKind, KnownClusters, StoredAlarms, UnknownCluster,
 };
-use libqdevice::io::health_file::HealthFile;
+use libqdevice::io::background_file::{BackgroundFile, HEALTH};
 use libqdevice::io::log::tell;
 use libqdevice::io::{clock, disk_work};
 use libqdevice::ipc::Reply;
@@ -19,7 +19,8 @@ impl Hub {
     /// Opens the health file, and restores the known clusters and the mail state that the previous
     /// process saved. Later changes are saved to the same file.
     pub(crate) fn with_health_file(mut self, settings: &QnetdSettings) -> Self {
-        let (file, stored) = HealthFile::open(&settings.state_file, StoredAlarms::from_text);
+        let (file, stored) =
+            BackgroundFile::open(&settings.state_file, HEALTH, StoredAlarms::from_text);
         if let Some(stored) = stored {
             let now = clock::now();
             let known = self.event_publisher.restore(stored);
@@ -51,7 +52,9 @@ impl Hub {
     ///
     /// The file is removed from the hub and returned to the caller. This keeps the hub from
     /// starting another write, which could block the process from exiting.
-    pub(crate) fn take_health_file(&mut self) -> Option<HealthFile<StoredAlarms<KnownClusters>>> {
+    pub(crate) fn take_health_file(
+        &mut self,
+    ) -> Option<BackgroundFile<StoredAlarms<KnownClusters>>> {
         disk_work::begin_stop();
         let file = self.health_file.take()?;
         if self.health_saved_at.is_some() || self.is_health_unsaved || self.health.take_changed() {
@@ -104,9 +107,11 @@ impl Hub {
     }
 
     pub(super) fn forget(&mut self, cluster: &ClusterName) -> Reply {
+        let was_registered = self.forget_registration(cluster);
         match self.health.forget(cluster) {
             Ok(Some(event)) => event_publisher::publish_health(&mut self.event_publisher, event),
             Ok(None) => {}
+            Err(UnknownCluster) if was_registered => {}
             Err(UnknownCluster) => {
                 return Reply::error(&format!(
                     "Cluster {cluster} is unknown. Run corosync-qnetd-tool status to list the lost clusters"

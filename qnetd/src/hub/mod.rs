@@ -1,4 +1,5 @@
 mod alarms;
+mod registry;
 
 use crate::connection_limit::{self, ConnectionLimit, source_network};
 use crate::event_publisher::{self, EventPublisher, HubRequest};
@@ -10,25 +11,26 @@ use crate::joins::Joins;
 use crate::keys::{Keys, Tls};
 use crate::mailbox::{self, Full, mailbox};
 use crate::memory_budget::{MemoryBudget, MemoryShare};
+use crate::permits::Permits;
 use crate::quota::{Quota, RateKey, TokenBucket};
 use libqdevice::base::Time;
 use libqdevice::events::{ClusterHealth, KnownClusters, Source, StoredAlarms};
+use libqdevice::io::background_file::BackgroundFile;
 use libqdevice::io::clock;
-use libqdevice::io::health_file::HealthFile;
 use libqdevice::io::ipc_server::{Question, Then};
 use libqdevice::io::log::tell_of;
 use libqdevice::ipc::Reply;
 use libqdevice::notify::hooks::HookControl;
 use libqdevice::notify::{Incoming, lines};
 use libqdevice::report::Certificate;
-use libqdevice::server::{Action, Event, PeerId, QnetdSettings, Server};
+use libqdevice::server::{Action, Event, PeerId, QnetdSettings, Server, StoredRegistry};
 use libqdevice::wire::{Malformed, Message, SendFault};
 use std::collections::{BTreeMap, VecDeque};
 use std::mem::take;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
-use tokio::sync::{Notify, Semaphore};
+use tokio::sync::Notify;
 
 /// Owner of the [`Server`] state machine. The hub passes every event to the server and performs the
 /// resulting actions.
@@ -40,9 +42,9 @@ pub(crate) struct Hub {
     /// Connected clients. Removing one closes its connection.
     clients: BTreeMap<PeerId, Client>,
     connection_limit: ConnectionLimit,
-    /// Semaphore that limits TLS handshakes by clients that have already been admitted. A
+    /// Permits that limit TLS handshakes by clients that have already been admitted. A
     /// well-behaved client only starts TLS before admission.
-    late_handshakes: Arc<Semaphore>,
+    late_handshakes: Arc<Permits>,
     quota: Quota,
     memory_budget: MemoryBudget,
     next_peer: u64,
@@ -63,7 +65,10 @@ pub(crate) struct Hub {
     /// `None` until the health file is first written.
     health_saved_at: Option<Time>,
     is_health_unsaved: bool,
-    health_file: Option<HealthFile<StoredAlarms<KnownClusters>>>,
+    health_file: Option<BackgroundFile<StoredAlarms<KnownClusters>>>,
+    registry_file: Option<BackgroundFile<StoredRegistry>>,
+    /// Time at which to save a changed registry.
+    registry_due_at: Option<Time>,
     failures: Failures,
     /// Buffer for the actions of the current event. It is empty between events, and is kept to
     /// reuse its allocation.
@@ -142,7 +147,7 @@ impl Hub {
             limits,
             clients: BTreeMap::new(),
             connection_limit,
-            late_handshakes: Arc::new(Semaphore::new(LATE_HANDSHAKES)),
+            late_handshakes: Permits::new(LATE_HANDSHAKES),
             quota: Quota::new(settings.max_cluster_requests, settings.max_address_requests),
             memory_budget: MemoryBudget::new(size(settings.max_buffered_size)),
             next_peer: 0,
@@ -158,6 +163,8 @@ impl Hub {
             health_saved_at: None,
             is_health_unsaved: false,
             health_file: None,
+            registry_file: None,
+            registry_due_at: None,
             failures: Failures::default(),
             actions: Vec::new(),
         }
@@ -311,7 +318,8 @@ impl Hub {
     fn next_alarm(&self) -> Option<Time> {
         let of_server = self.server.next_deadline();
         let of_server = of_server.map(|deadline| self.grace.wake_at(deadline));
-        of_server.into_iter().chain(self.next_health_check()).min()
+        let deadlines = [of_server, self.next_health_check(), self.registry_due_at];
+        deadlines.into_iter().flatten().min()
     }
 
     pub(crate) fn handle_timeout(&mut self) {
@@ -349,6 +357,7 @@ impl Hub {
         }
         actions.shrink_to(ACTIONS_KEPT);
         self.actions = actions;
+        self.note_registry_change(now);
     }
 
     /// Performs one action. Returns the resulting event if it fails.

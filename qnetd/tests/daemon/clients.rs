@@ -240,12 +240,27 @@ fn idle_connections_per_address_are_limited() {
 }
 
 #[test]
+fn rejection_names_the_open_file_limit() {
+    let env = TestEnv::new();
+    let daemon = start_with_file_limit(&env, 256);
+    let admit = |number| env.client().admitted(&format!("c{number}"), 1, 60_000);
+    let _nodes: Vec<Client> = (0..224).map(admit).collect();
+    let _rejected = env.client();
+    daemon.wait_for_log(
+        "are in use (limit 224). The limit on open files (RLIMIT_NOFILE) is 256. Fix: raise \
+         LimitNOFILE=",
+    );
+}
+
+#[test]
 fn recovers_from_descriptor_exhaustion() {
     let env = TestEnv::new();
     let daemon = start_with_file_limit(&env, 64);
 
     let mut clients: Vec<Client> = (0..80).map(|_| env.client()).collect();
-    daemon.wait_for_log(NO_DESCRIPTOR);
+    daemon.wait_for_log(&format!(
+        "{NO_DESCRIPTOR}. The limit on open files (RLIMIT_NOFILE) is 64. Fix: raise LimitNOFILE="
+    ));
     assert!(clients[0].is_served());
     clients.truncate(1);
     assert!(has_free_slot(&env));

@@ -4,12 +4,15 @@ use libqdevice::certs::{
     AUTHORITY_NICKNAME, Access, Authority, CertError, CertifiedName, Credential, Database, KeyKind,
     Request, SERVER_NICKNAME, Side, fingerprint, generate_key,
 };
-use openssl::x509::X509Ref;
+use openssl::bn::BigNum;
+use openssl::hash::MessageDigest;
+use openssl::x509::{X509, X509Ref};
 use std::path::Path;
+use std::process::Command;
 
 /// A CA that issues certificates for the tests.
 pub(crate) struct Keys {
-    authority: Authority,
+    pub(crate) authority: Authority,
 }
 
 impl Keys {
@@ -35,6 +38,39 @@ impl Keys {
             certificate: certificate.unwrap(),
             key,
         }
+    }
+
+    /// Revokes a certificate with `crlutil` in the installed database.
+    pub(crate) fn add_to_crl(&self, dir: &Path, credential: &Credential) {
+        let database = Database::open(dir, Access::Write).unwrap();
+        database.import_key(self.authority.key()).unwrap();
+        drop(database);
+        let serial = credential.certificate.serial_number().to_bn().unwrap();
+        let script = dir.join("script");
+        let text = format!("update=20200101000000Z\naddcert {serial} 20200101000000Z\n");
+        std::fs::write(&script, text).unwrap();
+        let mut command = Command::new("crlutil");
+        command.args(["-G", "-n", AUTHORITY_NICKNAME]);
+        let output = command.arg("-d").arg(dir).arg("-c").arg(script).output();
+        let output = output.unwrap();
+        assert!(output.status.success(), "{output:?}");
+    }
+
+    /// Issues a certificate with a serial number that is short enough for `crlutil`.
+    pub(crate) fn cluster_with_serial(&self, name: &str, serial: u32) -> Credential {
+        let Credential { certificate, key } = self.cluster(name);
+        let serial = BigNum::from_u32(serial).unwrap().to_asn1_integer().unwrap();
+        let mut new = X509::builder().unwrap();
+        new.set_serial_number(&serial).unwrap();
+        new.set_subject_name(certificate.subject_name()).unwrap();
+        new.set_issuer_name(certificate.issuer_name()).unwrap();
+        new.set_not_before(certificate.not_before()).unwrap();
+        new.set_not_after(certificate.not_after()).unwrap();
+        new.set_pubkey(&key).unwrap();
+        new.sign(self.authority.key(), MessageDigest::sha256())
+            .unwrap();
+        let certificate = new.build();
+        Credential { certificate, key }
     }
 
     /// Creates the server's database. Skips the test and returns false if NSS is not installed.

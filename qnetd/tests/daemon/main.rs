@@ -6,6 +6,7 @@ mod clients;
 mod hanging_disk;
 mod keys;
 mod memory;
+mod registry;
 mod same_as_c;
 mod start_and_end;
 mod support;

@@ -3,7 +3,7 @@
 use crate::keys::{Keys, fingerprint_of};
 use crate::support::{Client, Daemon, PROGRAM, TestEnv, is_installed, output, stderr};
 use chrono::{TimeDelta, Utc};
-use libqdevice::certs::Credential;
+use libqdevice::certs::{Credential, twin_fingerprint};
 use libqdevice::wire::{Echo, Message, Plain, PreInit};
 use openssl::ssl::{Ssl, SslContext, SslMethod, SslStream, SslVerifyMode};
 use rustix::net::sockopt::set_socket_linger;
@@ -35,7 +35,7 @@ impl TestEnv {
     }
 
     /// Connects with TLS, optionally with a client certificate.
-    fn tls_client(
+    pub(crate) fn tls_client(
         &self,
         cluster: &str,
         certificate: Option<&Credential>,
@@ -61,6 +61,7 @@ impl TestEnv {
             .ask(&Message::PreInit(PreInit {
                 seq: Some(1),
                 cluster,
+                ..PreInit::default()
             }))
             .unwrap();
         client.send(&Message::StartTls(Plain { seq: Some(2) }));
@@ -404,6 +405,54 @@ fn revoked_certificate_is_disconnected() {
     assert!(is_closed(&mut other));
     assert!(is_closed(&mut env.tls_client("alpha", Some(&bad))));
     assert!(is_closed(&mut env.tls_client("beta", Some(&good))));
+}
+
+/// The list has only one form of the certificate, as after `certs revoke --fingerprint` for a
+/// certificate of which the arbiter has no record.
+#[test]
+fn revoking_other_form_disconnects_client() {
+    let (keys, env) = (Keys::new(), TestEnv::new());
+    if !keys.install(&env.database()) {
+        return;
+    }
+    let daemon = env.start_tls("req");
+    let (bad, good) = (keys.cluster("alpha"), keys.cluster("alpha"));
+    let mut revoked = env
+        .tls_client("alpha", Some(&bad))
+        .admitted("alpha", 1, 60_000);
+    let mut other = env
+        .tls_client("alpha", Some(&good))
+        .admitted("alpha", 2, 60_000);
+    // The connections are older than the keys in use.
+    daemon.signal("HUP");
+    daemon.wait_for_log("Certificates reloaded");
+    let twin = twin_fingerprint(&bad.certificate).unwrap().unwrap();
+    fs::write(env.database().join("revoked.txt"), format!("{twin}\n")).unwrap();
+    daemon.wait_for_log("The client's certificate is revoked. Disconnecting client");
+    assert!(is_closed(&mut revoked));
+    assert!(other.is_served());
+}
+
+#[test]
+fn crlutil_disconnects_and_locks_out_client() {
+    let (keys, env) = (Keys::new(), TestEnv::new());
+    if test_support::skip::without(&["crlutil"]) || !keys.install(&env.database()) {
+        return;
+    }
+    let daemon = env.start_tls("req");
+    let [bad, good] = [77, 78].map(|serial| keys.cluster_with_serial("alpha", serial));
+    let mut revoked = env
+        .tls_client("alpha", Some(&bad))
+        .admitted("alpha", 1, 60_000);
+    let mut other = env
+        .tls_client("alpha", Some(&good))
+        .admitted("alpha", 2, 60_000);
+    keys.add_to_crl(&env.database(), &bad);
+    daemon.wait_for_log("The client's certificate is revoked. Disconnecting client");
+    assert!(is_closed(&mut revoked));
+    assert!(other.is_served());
+    assert!(is_closed(&mut env.tls_client("alpha", Some(&bad))));
+    daemon.wait_for_log("the client's certificate (CN=alpha) is revoked");
 }
 
 /// After an upgrade of NSS, the library that the daemon has loaded fails in the same way.

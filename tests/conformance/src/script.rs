@@ -250,6 +250,7 @@ impl Script {
         let preinit = PreInit {
             seq: Some(seq),
             cluster: Some(cluster),
+            ..PreInit::default()
         };
         self.send(peer, Message::PreInit(preinit));
     }

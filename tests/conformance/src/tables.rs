@@ -164,7 +164,8 @@ impl Table {
             ("config", []) => script.config(peer, &self.configured),
             ("config", ids) => script.config(peer, &numbers(ids)),
             ("reconfig", ids) => script.changed_config(peer, &numbers(ids)),
-            ("quorum", ids) => script.quorum(peer, Quorate::Yes, &numbers(ids)),
+            ("quorum", [ids @ .., "quorate"]) => script.quorum(peer, Quorate::Yes, &numbers(ids)),
+            ("quorum", ids) => script.quorum(peer, Quorate::No, &numbers(ids)),
             ("report", ["ring", ring, "sees", ids @ .., "pass"]) => {
                 script.membership_with(peer, ring_of(ring), &numbers(ids), Heuristics::Pass);
             }

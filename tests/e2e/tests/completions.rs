@@ -148,13 +148,13 @@ fn completes_names_of_known_clusters() {
 fn completes_long_options() {
     let tool = Tool::running("exit 3");
     for shell in ["bash", "fish"] {
-        if let Some(completions) = tool.completions(shell, &["corosync-qnetd-tool", "-v"], "--exp")
+        if let Some(completions) = tool.completions(shell, &["corosync-qnetd-tool", "-v"], "--prom")
         {
-            assert_eq!(completions, ["--explain"], "{shell}");
+            assert_eq!(completions, ["--prometheus"], "{shell}");
         }
     }
-    if let Some(calls) = tool.typed_in_zsh("corosync-qnetd-tool -v --exp\\t\\t") {
-        assert_eq!(calls.trim_end(), "-v --explain");
+    if let Some(calls) = tool.typed_in_zsh("corosync-qnetd-tool -v --prom\\t\\t") {
+        assert_eq!(calls.trim_end(), "-v --prometheus");
     }
 }
 

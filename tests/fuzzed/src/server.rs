@@ -198,6 +198,7 @@ impl Session {
             0 => Message::PreInit(PreInit {
                 seq,
                 cluster: Some(cluster(input)?),
+                ..PreInit::default()
             }),
             1 => Message::StartTls(Plain { seq }),
             2 | 3 => Message::Init(init(seq, input)?),

@@ -244,6 +244,7 @@ impl State {
                     is_storing = true;
                 }
                 Action::StartTls
+                | Action::RememberTls
                 | Action::LeaveVote(_)
                 | Action::Limit { .. }
                 | Action::RunHeuristics { .. }

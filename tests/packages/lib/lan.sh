@@ -196,14 +196,14 @@ first_steps() {
         step $name 'corosync-qdevice-tool doctor'
         step $name 'corosync-qdevice-tool forecast'
     done
-    check "server: corosync-qnetd-tool --doctor" warns_only_about_clock
+    check "server: corosync-qnetd-tool doctor" warns_only_about_clock
     step server 'corosync-qnetd-tool status'
     step server 'corosync-qnetd-tool explain trial'
 }
 
 # The clock belongs to the kernel of the machine that runs the trial, which may have no NTP client.
 warns_only_about_clock() {
-    doctor_lacks server corosync-qnetd-tool '.severity == "error" or (.code | IN("clock", "tls-optional") | not)'
+    doctor_lacks server corosync-qnetd-tool '.severity == "error" or .code != "clock"'
 }
 
 # Sets up the machines over ssh, with the certificate program of one make.

@@ -34,8 +34,8 @@ CONF
         pk12util -o nss.p12 -d nss -n 'Cluster Cert' -W ''"
     enrols_with "-m with our file" "$create; corosync-qdevice-net-certutil -m -c /root/ours.p12"
     enrols_with "-m with the file of NSS" "$create; corosync-qdevice-net-certutil -m -c /root/nss.p12"
-    enrols_with --join 'corosync-qnetd-certutil --token --add -n trial --host 127.0.0.1 >/root/token
-        grep -o -m 1 "corosync-qdevice-net-certutil --join .*" /root/token | sh'
+    enrols_with --join 'corosync-qnetd-tool token --add trial --host 127.0.0.1 >/root/token
+        tail -n 1 /root/token | corosync-qdevice-net-certutil --join -'
     enrols_with --bundle 'corosync-qnetd-certutil --bundle -n trial | sh'
 }
 in_fips_root() { # COMMANDS

@@ -142,9 +142,7 @@ unusable_tokens() {
     done
     for owner in root daemon; do
         sh_inside "cd /etc/corosync/qnetd; chown $owner:coroqnetd . nssdb; chmod 770 . nssdb"
-        for command in 'corosync-qnetd-certutil --token --add -n trial --host 127.0.0.1' "$token"; do
-            check "${command%% *} refuses a token that only $owner could read" sh_inside "! $command 2>/run/refusal && grep 'cannot use the tokens' /run/refusal"
-        done
+        check "token refuses a token that only $owner could read" sh_inside "! $token 2>/run/refusal && grep 'cannot use the tokens' /run/refusal"
         check "after its fix, a node can join" sh_inside "sed -n 's/.*Fix: run //p' /run/refusal | sh -ex &&
             corosync-qdevice-net-certutil --database /run/$owner/nssdb --join \$($token | sed -n 's/.*-tool join //p')"
     done
@@ -178,7 +176,7 @@ server_options() {
     check "files can be in other directories" restarts_with \
         -S local_socket_file=/srv/qnetd/socket -S lock_file=/srv/qnetd/pid -S state_file=/srv/qnetd/state.json
     check "the tool is answered there" inside corosync-qnetd-tool -s -p /srv/qnetd/socket
-    check "the doctor finds the server, too" sh_inside 'corosync-qnetd-tool --doctor | grep "^ok .*qnetd is running"'
+    check "the doctor finds the server, too" sh_inside 'corosync-qnetd-tool doctor | grep "^ok .*qnetd is running"'
     check "the local socket can be in /tmp" restarts_with -S local_socket_file=/tmp/qnetd.sock
     check "the tool is answered there" inside corosync-qnetd-tool -s -p /tmp/qnetd.sock
     check "certificates can be in a home directory" restarts_with -S nss_db_dir=/home/nssdb
@@ -221,11 +219,11 @@ two_option_files() {
 OPTIONS
     check "systemd reads continued lines, quotes and Latin-1" sh_inside \
         'corosync-qnetd-tool -s -v -p "/srv/qnetd/a b" | grep "allowed clients:.*77"'
-    check "and so does the doctor" sh_inside 'corosync-qnetd-tool --doctor | grep "^ok .*qnetd is running"'
+    check "and so does the doctor" sh_inside 'corosync-qnetd-tool doctor | grep "^ok .*qnetd is running"'
     sh_inside "echo 'COROSYNC_QNETD_OPTIONS=\"\"' >$crmsh; systemctl restart corosync-qnetd"
     check "TLS stays required beside crmsh's empty options" sh_inside 'corosync-qnetd-tool -s | grep "TLS:.*Required"'
     check "the journal says so" sh_inside 'journalctl --sync; journalctl -u corosync-qnetd | grep "only -s req is kept"'
-    check "the doctor names the other options" sh_inside 'corosync-qnetd-tool --doctor | grep "omits the following: -s req -S .*/a b -m 77$"'
+    check "the doctor names the other options" sh_inside 'corosync-qnetd-tool doctor | grep "omits the following: -s req -S .*/a b -m 77$"'
     sh_inside "echo 'COROSYNC_QNETD_OPTIONS=\"-s on\"' >$crmsh; systemctl restart corosync-qnetd"
     check "-s in /etc/sysconfig counts" sh_inside 'corosync-qnetd-tool -s | grep "TLS:.*Supported"'
     sh_inside "rm $crmsh $options; systemctl restart corosync-qnetd"
@@ -331,7 +329,7 @@ certificates_for_tools() {
 
 # has_certificates TOOL: whether its doctor finds the certificates and proposes nothing for them.
 has_certificates() {
-    sh_inside "$1 --doctor >/run/report; cat /run/report
+    sh_inside "$1 doctor >/run/report; cat /run/report
         grep -q '^ok .*certificate' /run/report && ! grep -e certutil -e 'Code: keys-unreadable' /run/report"
 }
 

@@ -103,20 +103,6 @@ sends_through_relay() { # MACHINE TOOL
     soon "so it does with the domain of the mail server" on node3 "grep -r '^Return-Path: <.*@$1.example.net>' /var/mail"
 }
 
-# Copies of the hooks of 4.0.0-rc.6, which does not ask for retries, and of 4.0.0-rc.7.
-released_mail_hook() {
-    local release hook=/etc/corosync/qnetd/hooks.d/mail
-    for release in 45ca95d3 a67c8df8; do
-        git -C "$here" show $release:examples/hooks/mail | "$here/lib/sysboot.sh" in server sh -c "install /dev/stdin $hook"
-        # exim can still be starting after its restart, and the older hook would then lose the mail.
-        # Even later, its greeting takes seconds.
-        soon "the mail server answers" on server 'nc -w 20 -W 1 127.0.0.1 25 </dev/null | grep ^220'
-        fails_to_reload
-        announces "a copy of the hook of $release" 'certificates-kept||' '||'
-    done
-    link_mail_hook_of_server
-}
-
 # relayed PATTERN: whether a mail of a node has reached the relay of strict_relay with such a line
 # of JSON.
 relayed() { grep -h '^{.*"source":"qdevice"' "$SB_DIR"/node3/upper/var/mail/* | grep "$1"; }

@@ -42,12 +42,10 @@ agent_moves_server() {
     on standby 'rm -r /etc/corosync/qnetd/nssdb'
     on server 'tar -C /etc/corosync/qnetd -c nssdb' | on standby 'tar -C /etc/corosync/qnetd -x'
     check "starts" runs_at server
-    token=$(on server 'corosync-qnetd-certutil --token -n trial --host 10.0.0.9' | grep -o -m 1 -- '--join .*' | cut -d ' ' -f 2)
+    token=$(on server 'corosync-qnetd-tool token trial --host 10.0.0.9' | sed -n 's/.*-tool join //p')
     for machine in node1 node2; do
-        check "$machine joins" inside corosync-qdevice-net-certutil --join "$token" --configure
+        check "$machine joins" inside corosync-qdevice-tool join "$token"
     done
-    on node1 'corosync-cfgtool -R'
-    for machine in node1 node2; do inside systemctl start corosync-qdevice; done
     soon "the cluster has the vote" on node1 'corosync-quorumtool -s | grep "Total votes:  *3"'
     on node2 'systemctl stop corosync-qdevice corosync'
     soon "node1 is quorate alone" is_quorate_alone

@@ -249,6 +249,12 @@ impl Cluster {
         self.node(id)?.tool(&self.programs, side, args)
     }
 
+    /// Returns the path of our `corosync-qdevice-tool`.
+    pub fn our_qdevice_tool(&self) -> Result<String> {
+        let path = self.programs.path(Side::Ours, Program::QdeviceTool);
+        Ok(path.map_err(anyhow::Error::msg)?.display().to_string())
+    }
+
     /// Returns a node.
     pub fn node(&self, id: u32) -> Result<&Node> {
         let unknown = || format!("there is no node {id}");

@@ -30,11 +30,7 @@ pub fn of_qnetd(cluster: &Cluster) -> Result<()> {
         State::Down => tool.expect_rejection(&["-s", "-l"], 3),
         State::OfC => {
             tool.metrics("corosync_qnetd_up", 1)?;
-            let about_cluster = [
-                "--history -c test",
-                "--explain -c test",
-                "--what-if 1/2 -c test",
-            ];
+            let about_cluster = ["history -c test", "explain -c test", "what-if 1/2 -c test"];
             tool.expect_rejection(&["-s", "-l"], 4)?;
             tool.expect_rejection(&about_cluster, 4)
         }
@@ -43,14 +39,14 @@ pub fn of_qnetd(cluster: &Cluster) -> Result<()> {
             let list = tool.json("-l")?;
             for listed in list["clusters"].as_array().into_iter().flatten() {
                 let name = listed["name"].as_str().context("a cluster has a name")?;
-                tool.json(&format!("--history -c {name}"))?;
+                tool.json(&format!("history -c {name}"))?;
                 let nodes: Vec<String> = listed["nodes"]
                     .as_array()
                     .into_iter()
                     .flatten()
                     .map(|node| node["id"].to_string())
                     .collect();
-                tool.json(&format!("--what-if {} -c {name}", nodes.join("/")))?;
+                tool.json(&format!("what-if {} -c {name}", nodes.join("/")))?;
             }
             tool.metrics("corosync_qnetd_up", 1)
         }
@@ -64,16 +60,16 @@ pub fn of_qdevice(cluster: &Cluster, id: u32) -> Result<()> {
     let run = |args: &[&str]| cluster.qdevice_tool(id, Side::Ours, args);
     let tool = Tool("corosync-qdevice-tool", &run);
     match tool.state(cluster.pairing().qdevice)? {
-        State::Down => tool.expect_rejection(&["-s", "--heuristics"], 3),
+        State::Down => tool.expect_rejection(&["-s", "heuristics"], 3),
         State::OfC => {
             tool.metrics("corosync_qdevice_up", 1)?;
-            tool.expect_rejection(&["-s", "--history"], 4)
+            tool.expect_rejection(&["-s", "history"], 4)
         }
         State::Ours => {
             tool.json("-s")?;
-            tool.json("--heuristics")?;
+            tool.json("heuristics")?;
             if cluster.node(id)?.corosync().is_ok() {
-                tool.json("--quorum")?;
+                tool.json("quorum")?;
             }
             tool.metrics("corosync_qdevice_up", 1)
         }

@@ -98,7 +98,6 @@ fn options() -> Names {
     let mut names = Names::new();
     for program in manuals::programs() {
         for option in program.get_arguments() {
-            // Retired names are hidden aliases.
             let short = option
                 .get_short()
                 .into_iter()

@@ -1,4 +1,4 @@
-//! Every event with every word, as `--watch --json` prints it.
+//! Every event with every word, as `watch --json` prints it.
 
 use crate::samples::TEXT;
 use libqdevice::base::{

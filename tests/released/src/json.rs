@@ -1,65 +1,36 @@
-//! Fields of the JSON output, as today's types write them.
+//! Fields of the JSON output that `docs/json-schema.json` does not describe: those of the events,
+//! and the reports about certificates.
 
 use crate::Names;
 use crate::events;
-use crate::samples::{Schema, TEXT};
+use crate::samples::TEXT;
 use anyhow::{Context, Result};
-use corosync_net_certutil::{Env, qnetd_certutil};
-use libqdevice::report::checks::Severity;
-use libqdevice::report::{
-    ClusterList, DeviceReport, HeuristicsRun, History, QuorumView, ServerReport, WhatIf,
-};
-use serde::Serialize;
-use serde::de::DeserializeOwned;
-use serde_json::{Value, json};
+use corosync_net_certutil::{Env, ServerCertificates, qdevice_net_certutil, qnetd_certutil};
+use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
-use std::path::Path;
-use std::process::Command;
 
-pub(crate) fn names(program: &Path) -> Result<Names> {
-    let schema = Schema::read()?;
+pub(crate) fn names() -> Result<Names> {
     let mut fields = Fields::default();
-    fields.add_type::<ServerReport>(&schema, "qnetd-status")?;
-    fields.add_type::<ClusterList>(&schema, "qnetd-list")?;
-    fields.add_type::<History>(&schema, "qnetd-history")?;
-    fields.add_type::<WhatIf>(&schema, "qnetd-what-if")?;
-    fields.add_type::<DeviceReport>(&schema, "qdevice-status")?;
-    fields.add_type::<HeuristicsRun>(&schema, "qdevice-heuristics")?;
-    fields.add_type::<QuorumView>(&schema, "qdevice-quorum")?;
     for event in events::all() {
         let name = event["event"].as_str().unwrap_or_default();
         fields.add(&format!("event:{name}"), &event);
     }
     let mut names = fields.always_there();
     // Outputs of programs are only examples.
-    for tool in ["qnetd", "qdevice"] {
-        let doctor = [
-            &format!("{tool}-tool"),
-            "--doctor",
-            "--json",
-            "-p",
-            "/nonexistent",
-        ];
-        let output = Command::new(program).args(doctor).output()?;
-        fields.add_output(&format!("{tool}-doctor"), &output.stdout)?;
-    }
-    for severity in [Severity::Ok, Severity::Warning, Severity::Error] {
-        fields.add("severity", &json!(severity));
-    }
     certificates(&mut fields)?;
     names.extend(fields.names());
     Ok(names)
 }
 
-/// Adds the output of the certificate programs.
+/// Adds the list of certificates, and the report of `--check`.
 fn certificates(fields: &mut Fields) -> Result<()> {
     let dir = tempfile::tempdir()?;
     std::fs::create_dir_all(dir.path().join("qnetd"))?;
-    let run = |words: &str| {
+    let run = |program: fn(&mut Env<'_>, &[OsString]) -> u8, words: &str| {
         let (mut out, mut err) = (Vec::new(), Vec::new());
         let mut env = Env {
-            program: "corosync-qnetd-certutil".to_owned(),
+            program: "certutil".to_owned(),
             etc: dir.path().to_owned(),
             database: None,
             out: &mut out,
@@ -67,22 +38,16 @@ fn certificates(fields: &mut Fields) -> Result<()> {
             unwritten: None,
         };
         let words: Vec<OsString> = words.split(' ').map(OsString::from).collect();
-        qnetd_certutil(&mut env, &words);
+        program(&mut env, &words);
         out
     };
-    run("-i --key-type p256");
-    let outputs = ["--list", "--check", "--token -n K --host 192.0.2.1"].map(|option| {
-        let name = option
-            .trim_start_matches('-')
-            .split(' ')
-            .next()
-            .unwrap_or_default();
-        (format!("certutil-{name}"), run(&format!("{option} --json")))
-    });
-    for (name, output) in outputs {
-        fields.add_output(&name, &output)?;
-    }
-    Ok(())
+    run(qnetd_certutil, "-i --key-type p256");
+    let list = ServerCertificates::at(dir.path().join("qnetd/nssdb")).list()?;
+    fields.add_output("certutil-list", &serde_json::to_vec(&list)?)?;
+    fields.add_output(
+        "certutil-check",
+        &run(qdevice_net_certutil, "--check --json"),
+    )
 }
 
 /// Fields of JSON values, by path.
@@ -97,21 +62,6 @@ struct Field {
 }
 
 impl Fields {
-    /// Adds the fields that a type writes after it has read samples of a report.
-    fn add_type<T: Serialize + DeserializeOwned>(
-        &mut self,
-        schema: &Schema,
-        report: &str,
-    ) -> Result<()> {
-        for sample in schema.samples(report)? {
-            let read: T = serde_json::from_value(sample.clone()).with_context(|| {
-                format!("{report} as in docs/json-schema.json is not accepted: {sample}")
-            })?;
-            self.add(report, &serde_json::to_value(read)?);
-        }
-        Ok(())
-    }
-
     /// Adds the fields of a program's output.
     fn add_output(&mut self, report: &str, output: &[u8]) -> Result<()> {
         let mut value = serde_json::from_slice(output)
@@ -196,4 +146,4 @@ fn hide_texts(value: &mut Value) {
 }
 
 /// Fields of a program's output that have words.
-const WORDS: [&str; 5] = ["key_type", "report", "role", "side", "state"];
+const WORDS: [&str; 4] = ["key_type", "role", "side", "state"];

@@ -1,9 +1,9 @@
 //! Public names of the programs: what scripts, monitoring and other programs use.
 //!
 //! ```text
-//! lists      the released names in names.txt, and the comparison with today's programs
+//! lists      the snapshot in names.txt, and the comparison with today's programs
 //! declared   names in the tables that the programs are made from: options, settings, socket, files
-//! json       fields and words of the reports, as today's types write them
+//! json       fields and words of the JSON that docs/json-schema.json does not describe
 //! events     fields and words of the events
 //! samples    reports with every field and word, made from docs/json-schema.json
 //! metrics    metrics that the tools print for these reports
@@ -18,7 +18,7 @@ mod metrics;
 mod running;
 mod samples;
 
-pub use lists::{Names, add, add_example, missing};
+pub use lists::{Names, missing, write};
 pub use running::print_names;
 
 use anyhow::Result;
@@ -31,7 +31,7 @@ use std::path::Path;
 /// A program does not start or prints something unexpected.
 pub fn today(program: &Path) -> Result<Names> {
     let mut names = declared::names();
-    names.extend(json::names(program)?);
+    names.extend(json::names()?);
     names.extend(metrics::names(program)?);
     names.extend(running::names(program)?);
     Ok(names)

@@ -11,8 +11,8 @@ use std::process::ExitCode;
 enum Command {
     /// Prints the names that only running daemons show
     Running,
-    /// Adds the public names of a new release to a list, and keeps the library's example
-    Add { version: String, list: PathBuf },
+    /// Writes the public names to a file
+    Write { list: PathBuf },
 }
 
 fn main() -> ExitCode {
@@ -32,10 +32,6 @@ fn run(command: Command) -> Result<()> {
     let program = std::env::current_exe()?;
     match command {
         Command::Running => released::print_names(&program),
-        Command::Add { version, list } => {
-            let today = released::today(&program)?;
-            released::add(&list, &today)?;
-            released::add_example(&version)
-        }
+        Command::Write { list } => released::write(&list, &released::today(&program)?),
     }
 }

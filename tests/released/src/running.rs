@@ -1,5 +1,5 @@
 //! Names that only running daemons show: D-Bus members, hook variables, journal fields and the
-//! start of `--watch`.
+//! start of `watch`.
 
 use crate::Names;
 use anyhow::{Context, Result, bail, ensure};
@@ -214,10 +214,10 @@ fn hook_variables() -> Result<Names> {
     Ok(ours.map(|name| format!("hook {name}")).collect())
 }
 
-/// Returns the first event of `--watch --json`, which programs wait for.
+/// Returns the first event of `watch --json`, which programs wait for.
 fn first_event(program: &Path, testbed: &Testbed) -> Result<String> {
     let mut command = Command::new(program);
-    command.args(["qnetd-tool", "--watch", "--json", "-p"]);
+    command.args(["qnetd-tool", "watch", "--json", "-p"]);
     command.arg(testbed.arbiter_socket()).stdout(Stdio::piped());
     let mut watch = command.spawn()?;
     let mut line = String::new();

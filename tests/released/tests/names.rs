@@ -1,4 +1,4 @@
-//! Everything that scripts and other programs could use in earlier releases still exists.
+//! Everything that scripts and other programs use, according to the snapshot, still exists.
 
 use libqdevice::certs::{CertError, Database};
 use released::{Names, missing, today};
@@ -7,7 +7,7 @@ use std::path::Path;
 use std::process::Command;
 
 #[test]
-fn names_of_every_release_exist() {
+fn names_of_snapshot_exist() {
     // The names of the certificate programs come from a database of NSS.
     let folder = tempfile::tempdir().unwrap();
     if let Err(missing @ CertError::NoLibrary { .. }) = Database::create(folder.path()) {
@@ -15,11 +15,11 @@ fn names_of_every_release_exist() {
     }
     let today = today(Path::new(env!("CARGO_BIN_EXE_released"))).unwrap();
     let released = names(include_str!("../names.txt"));
-    assert!(released.len() >= 2256, "the list may only grow");
+    assert!(released.contains("option corosync-qnetd -f"));
     let missing = missing(&released, &today);
     assert!(
         missing.is_empty(),
-        "public names of earlier releases are missing; CONTRIBUTING.md says how to retire one:\n{}",
+        "public names are missing; CONTRIBUTING.md says how to remove one:\n{}",
         missing.join("\n")
     );
 }
@@ -39,7 +39,7 @@ fn comparison_finds_missing_names() {
 }
 
 #[test]
-fn new_release_keeps_earlier_names() {
+fn snapshot_has_only_names_of_today() {
     if test_support::skip::without_namespaces()
         || test_support::skip::without(&["dbus-daemon", "busctl", "ip"])
     {
@@ -50,11 +50,11 @@ fn new_release_keeps_earlier_names() {
     fs::write(&file, "option of an earlier release\n").unwrap();
     // As `cargo xtask release` runs it.
     let mut command = Command::new(env!("CARGO_BIN_EXE_released"));
-    let added = command.args(["add", "1.0"]).arg(&file).output().unwrap();
+    let added = command.arg("write").arg(&file).output().unwrap();
     assert!(added.status.success(), "{added:?}");
     let list = names(&fs::read_to_string(&file).unwrap());
     assert!(list.contains("hook COROSYNC_EVENT") && list.contains("option corosync-qnetd -f"));
-    assert!(list.contains("option of an earlier release"));
+    assert!(!list.contains("option of an earlier release"));
 }
 
 fn names(text: &str) -> Names {

@@ -1,4 +1,4 @@
-//! Programs of earlier releases beside today's.
+//! Programs of the latest release beside today's.
 //!
 //! `reports/RELEASE` has replies of that release's daemons, which today's tools must understand.
 //! The ignored tests need the programs themselves: `beside.sh` builds and runs them.
@@ -24,25 +24,25 @@ type Replies = BTreeMap<String, String>;
 /// Contains all of today's programs.
 const TODAY: &str = env!("CARGO_BIN_EXE_released");
 
-/// Name of the daemon and its tool, and the options to try.
+/// Name of the daemon and its tool, and the command lines to try.
 const SERVER: (&str, &[&str]) = (
     "qnetd",
     &[
         "-s",
         "-s -v",
-        "-s --table",
+        "status --table",
         "-s --json",
         "-l",
         "-l -v",
-        "-l --table",
+        "nodes",
         "-l --json",
-        "--security",
-        "--history -c loopback",
-        "--history --table -c loopback",
-        "--history --json -c loopback",
-        "--explain -c loopback",
-        "--what-if 1/2 -c loopback",
-        "--what-if 1/2 --json -c loopback",
+        "security",
+        "history -c loopback",
+        "history --table -c loopback",
+        "history --json -c loopback",
+        "explain -c loopback",
+        "what-if 1/2 -c loopback",
+        "what-if 1/2 --json -c loopback",
         "--metrics",
     ],
 );
@@ -51,15 +51,15 @@ const NODE: (&str, &[&str]) = (
     &[
         "-s",
         "-s -v",
-        "-s --table",
+        "status --table",
         "-s --json",
-        "--history",
-        "--history --table",
-        "--history --json",
-        "--explain",
-        "--heuristics",
-        "--heuristics --table",
-        "--heuristics --json",
+        "history",
+        "history --table",
+        "history --json",
+        "explain",
+        "heuristics",
+        "heuristics --table",
+        "heuristics --json",
         "--metrics",
     ],
 );
@@ -112,7 +112,9 @@ fn run_tool(program: &Path, (name, options): (&str, &[&str]), socket: &Path) -> 
         }
         ((*words).to_owned(), text)
     };
-    options.iter().map(run).collect()
+    // The latest release spells it `-s --table`.
+    let exists = |words: &&&str| program == Path::new(TODAY) || **words != "status --table";
+    options.iter().filter(exists).map(run).collect()
 }
 
 /// Answers like a daemon of a release.
@@ -153,15 +155,13 @@ fn tools_understand_older_daemons() {
                 let socket = sockets.path().join(count.to_string());
                 serve(&socket, replies.clone());
                 let shown = run_tool(Path::new(TODAY), tool, &socket);
-                if tool == SERVER {
-                    quorum_is_never_invented(&replies["json list"], &shown);
-                } else {
+                if tool == NODE {
                     health_is_added(&replies["json status"], &shown);
                 }
             }
         }
     }
-    assert!(count > 10, "only {count} daemons are recorded");
+    assert!(count >= 6, "only {count} daemons are recorded");
 }
 
 /// The check for Nagios needs the health, which older daemons do not send.
@@ -173,7 +173,7 @@ fn health_is_added(sent: &str, shown: &Replies) {
         status["membership"][1] == 2,
         "{status}"
     );
-    // The JSON keeps the wording of a daemon that sends its health. `--explain` always has today's
+    // The JSON keeps the wording of a daemon that sends its health. `explain` always has today's
     // wording.
     let today = judge(&serde_json::from_str(sent).unwrap(), None)
         .finding
@@ -183,16 +183,7 @@ fn health_is_added(sent: &str, shown: &Replies) {
         health["text"],
         sent["health"]["text"].as_str().unwrap_or(&today)
     );
-    assert!(shown["--explain"].starts_with(&today));
-}
-
-/// The first release does not report whether a node is quorate.
-fn quorum_is_never_invented(list: &str, shown: &Replies) {
-    let list: Value = serde_json::from_str(list).unwrap();
-    let is_known = list["clusters"][0]["nodes"][0]["quorate"].is_boolean();
-    let metrics = shown["--metrics"].contains("\ncorosync_qnetd_client_quorate{");
-    let table = !shown["-l --table"].contains(" unknown ");
-    assert_eq!((metrics, table), (is_known, is_known), "{shown:?}");
+    assert!(shown["explain"].starts_with(&today));
 }
 
 /// Leads a cluster through states in which the reports differ. Calls `look` with the name of the

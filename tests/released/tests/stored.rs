@@ -3,7 +3,7 @@
 
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
-use corosync_net_certutil::{Env, qdevice_net_certutil, qnetd_certutil};
+use corosync_net_certutil::{Env, ServerCertificates, qdevice_net_certutil, qnetd_certutil};
 use e2e::stage::{Programs, Testbed};
 use libqdevice::base::{ClusterName, NodeId, NodeList, RingId, Time, Vote};
 use libqdevice::certs::{JoinToken, OpenTokens, Side, read_deny_list};
@@ -11,6 +11,7 @@ use libqdevice::client::{CmapSnapshot, LastServers, LeftVote};
 use libqdevice::events::{
     ClusterHealth, Delivery, Errand, KnownClusters, NodeProblems, Outbox, Source, StoredAlarms,
 };
+use libqdevice::report::checks::{Severity, worst};
 use libqdevice::report::{HealthLevel, Moment};
 use libqdevice::server::{Action, Event, Memory, PeerId, Server, ServerConfig};
 use libqdevice::wire::{Init, Message, NodeListKind, NodeListReport, PreInit};
@@ -24,9 +25,9 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use test_support::namespaces::{IsolatedTest, empty};
 
-const RELEASES: [&str; 11] = [
+const RELEASES: [&str; 12] = [
     "73f043d", "018da59", "d4d93e5", "a94682bf", "ad34e399", "bb01112e", "a4aa5cca", "45ca95d3",
-    "a67c8df8", "255d37d6", "473d8b96",
+    "a67c8df8", "255d37d6", "473d8b96", "0130039a",
 ];
 
 fn path(release: &str, name: &str) -> PathBuf {
@@ -206,21 +207,40 @@ fn assert_mail_is_kept<T: Serialize + DeserializeOwned + PartialEq + Debug>(text
     assert!(mail.subject.contains("node2 is down"), "{}", mail.subject);
 }
 
+/// Both files record that the alarm about node 2 has been mailed.
+#[test]
+fn mail_limit_is_written_as_before() {
+    fn assert_is_kept<T: Serialize + DeserializeOwned>(text: &str) {
+        let alarms = &json(text)["outbox"]["limits"]["loopback"]["alarms"];
+        assert_eq!(alarms[0][0], json(r#"{"node-missing":2}"#), "{text}");
+        let stored = StoredAlarms::<T>::from_text(text.as_bytes()).unwrap();
+        assert_eq!(serde_json::to_value(&stored).unwrap(), json(text));
+    }
+    for release in &RELEASES[11..] {
+        assert_is_kept::<NodeProblems>(&read(release, "limited-servers.health"));
+        assert_is_kept::<KnownClusters>(&read(release, "limited-state.health"));
+    }
+}
+
 #[test]
 fn unstable_problem_stays_open() {
-    fn open_problems<T: Serialize + DeserializeOwned>(name: &str, pointer: &str) -> Value {
-        let stored = StoredAlarms::<T>::from_text(read("473d8b96", name).as_bytes()).unwrap();
+    fn open_problems<T: Serialize + DeserializeOwned>(text: &str, pointer: &str) -> Value {
+        let stored = StoredAlarms::<T>::from_text(text.as_bytes()).unwrap();
         let rewritten = serde_json::to_value(&stored.problems).unwrap();
         rewritten.pointer(pointer).unwrap().clone()
     }
-    assert_eq!(
-        open_problems::<NodeProblems>("unstable-servers.health", "/open/problems"),
-        json(r#"[[{"node-missing":2},"unstable"]]"#)
-    );
-    assert_eq!(
-        open_problems::<KnownClusters>("unstable-state.health", "/others/0/open/problems"),
-        json(r#"[[{"no-vote":2},"unstable"]]"#)
-    );
+    for release in &RELEASES[10..] {
+        let node = read(release, "unstable-servers.health");
+        assert_eq!(
+            open_problems::<NodeProblems>(&node, "/open/problems"),
+            json(r#"[[{"node-missing":2},"unstable"]]"#)
+        );
+        let server = read(release, "unstable-state.health");
+        assert_eq!(
+            open_problems::<KnownClusters>(&server, "/others/0/open/problems"),
+            json(r#"[[{"no-vote":2},"unstable"]]"#)
+        );
+    }
 }
 
 /// Files with an agreement, and the arbiters that count by each.
@@ -298,6 +318,10 @@ fn assert_text(found: impl AsRef<[u8]>, expected: &str) {
 /// Directory that the certificate programs use instead of `/etc/corosync`.
 const ETC: &str = "/run/etc";
 
+fn arbiter() -> ServerCertificates {
+    ServerCertificates::at(Path::new(ETC).join("qnetd/nssdb"))
+}
+
 /// Runs a certificate program of today. Returns its output.
 fn run(side: Side, args: &[&str]) -> String {
     let (mut out, mut err) = (Vec::new(), Vec::new());
@@ -320,9 +344,12 @@ fn run(side: Side, args: &[&str]) -> String {
     out
 }
 
-/// Checks that `--list` shows every certificate that the release showed, with the same properties.
+/// Checks that the list shows every certificate that the release showed, with the same properties.
 fn assert_lists(side: Side, recorded: &str) {
-    let today = json(&run(side, &["--list", "--json"]));
+    let today = match side {
+        Side::Server => serde_json::to_value(arbiter().list().unwrap()).unwrap(),
+        Side::Node => json(&run(side, &["--list", "--json"])),
+    };
     let recorded = json(recorded);
     let [today, recorded] =
         [&today, &recorded].map(|list| list["certificates"].as_array().unwrap());
@@ -363,10 +390,11 @@ fn certificates_and_keys_can_be_used() {
         assert_lists(Side::Server, &read(release, "server.json"));
         assert_lists(Side::Node, &read(release, "node.json"));
         // Uses the CA's key and then the node's key.
-        run(Side::Server, &["--renew", "-n", "demo"]);
+        arbiter().renew_shared("demo", None, None).unwrap();
         let renewed = format!("{ETC}/qnetd/nssdb/cluster-demo.crt");
         run(Side::Node, &["-M", "-c", &renewed]);
-        run(Side::Server, &["--check"]);
+        let findings = arbiter().check();
+        assert_eq!(worst(&findings), Severity::Ok, "{findings:?}");
         fs::remove_dir_all(ETC).unwrap();
 
         let backup = path(release, "backup.tar");

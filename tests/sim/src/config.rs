@@ -166,6 +166,17 @@ pub fn cmap_of(plan: &Plan, file: &Conf, node: usize) -> CmapSnapshot {
     cmap
 }
 
+/// Moves the ring addresses of all nodes to the network with this number.
+pub(crate) fn set_ring_addresses(cmap: &mut CmapSnapshot, file: &Conf, network: u8) {
+    for (index, id) in file.nodes.keys().enumerate() {
+        let (key, address) = (
+            format!("nodelist.node.{index}.ring0_addr"),
+            format!("10.1.{network}.{id}"),
+        );
+        cmap.set(key, address.as_str().into());
+    }
+}
+
 /// Returns the name of a server in corosync.conf.
 pub(crate) fn host(name: usize) -> String {
     match name.checked_sub(RENAMED) {

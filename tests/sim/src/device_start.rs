@@ -1,12 +1,13 @@
 //! Start and configuration of a node's `corosync-qdevice`.
 
 use crate::c_model::CDevice;
-use crate::config::{cmap_of, config_from, name_of, set_hosts, settings};
+use crate::config::{cmap_of, config_from, name_of, set_hosts, set_ring_addresses, settings};
 use crate::driver::{events, start_facts, vote_facts};
 use crate::file::Key;
 use crate::link::Address;
 use crate::node::Connection;
 use crate::program::DeviceProgram;
+use crate::tls::key_value;
 use crate::world::{Event, World};
 use libqdevice::client::{ClusterConfig, CmapSnapshot, CmapValue, Corosync, Node, StartFacts};
 use votequorum::{Conf, Refusal};
@@ -70,6 +71,7 @@ impl World {
     fn new_program(&mut self, node: usize) -> Option<DeviceProgram> {
         let cmap = self.cmap(node);
         let config = config_from(&self.plan, &cmap);
+        self.nodes[node].tls.on_start(config.tls);
         if self.is_c_node(node) {
             let device = CDevice::new(config, &settings(&self.plan))?;
             return Some(DeviceProgram::C(Box::new(device)));
@@ -78,13 +80,16 @@ impl World {
         let node_state = &mut self.nodes[node];
         let device = &mut node_state.device;
         device.last_servers.bind(&cmap, config.node);
+        device.last_servers.on_start(config.tls);
         let start = StartFacts {
             left_vote: device.left_vote.clone(),
             ..start_facts(&node_state.votequorum)
         };
         let client = Node::new(config, start, |host| device.last_servers.id(host), seed).ok()?;
         let agreement = device.last_servers.agreement.clone().unwrap_or_default();
-        let mut client = client.agreeing(agreement, self.now);
+        let mut client = client
+            .agreeing(agreement, self.now)
+            .with_verified_servers(device.last_servers.verified().clone());
         // Half of the worlds run Proxmox VE. The lowest bit already selects `more_hosts`.
         client.set_proxmox(self.plan.seed % 4 >= 2);
         if device.is_joining {
@@ -171,6 +176,13 @@ impl World {
         let (id, network) = (self.nodes[node].id, self.nodes[node].network);
         let address = format!("r(0) ip(10.0.{network}.{id}) ");
         cmap.set(format!("runtime.members.{id}.ip"), address.as_str().into());
+        let ring_network = self.nodes[node].ring_network;
+        if ring_network > 0 {
+            set_ring_addresses(&mut cmap, self.nodes[node].votequorum.conf(), ring_network);
+        }
+        if let Some(tls) = self.nodes[node].tls.configured {
+            cmap.set("quorum.device.net.tls", key_value(tls).into());
+        }
         if self.nodes[node].added_nodes > 0 {
             cmap.set("totem.config_version", CmapValue::U64(2));
         }

@@ -63,11 +63,14 @@ pub enum Difference {
     /// A node expects too many votes, and the poll against at its stop has passed them on to the
     /// others.
     PollAtStop,
+    /// A server refuses a node because of its missing certificate or its ring addresses, or the
+    /// node does not fall back from TLS. That includes the rows A2 to A4.
+    KeptOut,
 }
 
 impl Difference {
     /// All differences.
-    pub const ALL: [Self; 18] = [
+    pub const ALL: [Self; 19] = [
         Self::AbsentQuorate,
         Self::NoProof,
         Self::TwoNodesWithoutServer,
@@ -86,6 +89,7 @@ impl Difference {
         Self::BusyLoser,
         Self::LateWithdrawal,
         Self::PollAtStop,
+        Self::KeptOut,
     ];
 
     /// Returns the number of the row.
@@ -110,6 +114,7 @@ impl Difference {
             Self::BusyLoser => "D40",
             Self::LateWithdrawal => "V14",
             Self::PollAtStop => "N4",
+            Self::KeptOut => "A1",
         }
     }
 }
@@ -179,6 +184,9 @@ impl World {
             .any(|node| node.runs() && node.votequorum.conf().device.is_none())
         {
             return Some(Difference::RemovedDevice);
+        }
+        if self.keeps_node_out() || self.is_name_taken() {
+            return Some(Difference::KeptOut);
         }
         let holds_useless_vote =
             |members: &Vec<usize>| self.nodes[members[0]].casts() && !self.could_serve(members);

@@ -39,6 +39,13 @@ pub enum Rule {
     /// A message of a peer that is not admitted changes no vote, no stored file and no other
     /// connection.
     Admission,
+    /// No namesake costs a verified cluster its vote: the server refuses or displaces it, unless a
+    /// documented limit applies.
+    Namesake,
+    /// A node that has verified a server does not use it without TLS, unless it has `tls: off`.
+    Fallback,
+    /// If the TLS settings do not fit, our node keeps running, and our server logs both settings.
+    Mismatch,
     /// A stable partition that should have the vote gets it in time and keeps it.
     Liveness,
     /// A partition that cannot become quorate never takes the vote from one that is.

@@ -77,6 +77,8 @@ pub(crate) struct Link {
     /// Whether the connection is broken without a notification, because a firewall has forgotten
     /// it.
     pub(crate) vanished: bool,
+    /// Whether the node has completed a TLS handshake.
+    pub(crate) has_tls: bool,
     /// Whether the server has last heard on this connection that the node is quorate.
     pub(crate) has_reported_quorum: bool,
     /// Members of the last ring that the server has heard of on this connection.
@@ -137,6 +139,7 @@ impl Link {
             client_open: true,
             server_open: true,
             vanished: false,
+            has_tls: false,
             has_reported_quorum: false,
             reported_members: Vec::new(),
             has_ack: false,

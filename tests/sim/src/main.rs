@@ -45,6 +45,9 @@ struct Cli {
     /// Checks what the daemons say about their cluster, instead of the votes
     #[arg(long, conflicts_with_all = ["limit", "scenario", "has_c_programs", "Kind"])]
     statements: bool,
+    /// Worlds in which TLS settings differ and change, and other clusters have the same name
+    #[arg(long, conflicts_with_all = ["limit", "scenario", "Kind"])]
+    tls: bool,
     #[command(flatten, next_help_heading = "Kinds of worlds with default settings")]
     kind: Kind,
 }
@@ -66,6 +69,25 @@ struct Kind {
     /// Administrators set up again, clone, roll back, fill disks and swap in C servers
     #[arg(long, conflicts_with_all = ["servers", "replace", "with"])]
     stored: bool,
+}
+
+impl Cli {
+    fn plan(&self, seed: u64) -> Plan {
+        match (self.statements, self.tls) {
+            (true, true) => Plan::with_outages(seed).with_tls_faults(),
+            (true, false) => Plan::with_outages(seed),
+            (false, true) => Plan::with_tls(seed),
+            (false, false) => self.kind.plan(seed),
+        }
+    }
+
+    fn budgets(&self) -> Option<Budgets> {
+        if self.tls {
+            Budgets::of("tls")
+        } else {
+            self.kind.budgets()
+        }
+    }
 }
 
 impl Kind {
@@ -113,13 +135,13 @@ fn main() -> ExitCode {
     let has_passed = if let Some(name) = &cli.scenario {
         show_scenarios(name, &cli)
     } else if let (true, Some(seed)) = (cli.statements, cli.seed) {
-        show_statements(Plan::with_outages(seed), &cli)
+        show_statements(cli.plan(seed), &cli)
     } else if cli.statements {
         survey_statements(&cli)
     } else if let Some(limit) = cli.limit {
         show(&limit.world())
     } else if let Some(seed) = cli.seed {
-        let mut plan = cli.kind.plan(seed);
+        let mut plan = cli.plan(seed);
         if !cli.whole {
             plan = plan.shrunk();
         }
@@ -172,7 +194,7 @@ fn show_scenarios(name: &str, cli: &Cli) -> bool {
 /// Returns whether no world breaks a rule, and no exception exceeds its budget.
 fn campaign(cli: &Cli) -> bool {
     let seeds = cli.from..cli.from + cli.worlds;
-    let findings = simulate_all(seeds, cli.threads.get(), |seed| cli.kind.plan(seed));
+    let findings = simulate_all(seeds, cli.threads.get(), |seed| cli.plan(seed));
     for failure in &findings.failures {
         println!(
             "seed {} ({}) at {}: {}",
@@ -194,7 +216,7 @@ fn campaign(cli: &Cli) -> bool {
         "A forming node claimed quorum beside a serving partition for up to {claim} ms (seed {seed})"
     );
     print_exceptions(&findings, cli.worlds);
-    let excess = cli.kind.budgets().map_or_else(Vec::new, |budgets| {
+    let excess = cli.budgets().map_or_else(Vec::new, |budgets| {
         budgets.exceeded_by(&findings, cli.worlds)
     });
     for text in &excess {
@@ -235,14 +257,17 @@ fn show(plan: &Plan) -> bool {
 
 /// Prints a small world for each kind of false statement. Returns whether there is none.
 fn survey_statements(cli: &Cli) -> bool {
-    let survey = Survey::of(cli.from..cli.from + cli.worlds, cli.threads.get());
+    let seeds = cli.from..cli.from + cli.worlds;
+    let survey = Survey::of(seeds, cli.threads.get(), |seed| cli.plan(seed));
     for (kind, seeds) in &survey.wrong {
-        let plans = seeds.iter().map(|seed| Plan::with_outages(*seed));
+        let plans = seeds.iter().map(|seed| cli.plan(*seed));
         let Some(plan) = plans.min_by_key(|plan| plan.faults.len()) else {
             continue;
         };
         let plan = plan.shrunk_to_statement(kind);
-        println!("seed {}: {kind}, in {} worlds", plan.seed, seeds.len());
+        let (seed, count) = (plan.seed, seeds.len());
+        let some: Vec<_> = seeds.iter().take(5).collect();
+        println!("seed {seed}: {kind}, in {count} worlds, such as {some:?}");
         println!("  {}", Audit::of(&plan).wrong[kind]);
         println!(
             "  {} nodes, {} servers, {}, token {}",

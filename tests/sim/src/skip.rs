@@ -25,11 +25,18 @@ pub enum Skip {
     AbsentCNode,
     /// A C node keeps a connection that is dead, or TCP retransmits only after minutes.
     StalledCNode,
+    /// The TLS settings keep a node from a server.
+    TlsDiffers,
+    /// A namesake has been admitted, and is a copy, or the real nodes have no certificate either.
+    NameTaken,
+    /// A server has taken a namesake and a real node for one cluster, because one of them sends no
+    /// ring addresses. The run has ended there.
+    MixedClusters,
 }
 
 impl Skip {
     /// All reasons.
-    pub const ALL: [Self; 8] = [
+    pub const ALL: [Self; 11] = [
         Self::SplitBrain,
         Self::NoDevice,
         Self::LastingFault,
@@ -37,6 +44,9 @@ impl Skip {
         Self::UnfinishedChange,
         Self::LostServers,
         Self::AbsentCNode,
+        Self::TlsDiffers,
+        Self::NameTaken,
+        Self::MixedClusters,
         Self::StalledCNode,
     ];
 
@@ -52,6 +62,9 @@ impl Skip {
             Self::LostServers => "lost-servers",
             Self::AbsentCNode => "absent-c-node",
             Self::StalledCNode => "stalled-c-node",
+            Self::TlsDiffers => "tls-differs",
+            Self::NameTaken => "name-taken",
+            Self::MixedClusters => "mixed-clusters",
         }
     }
 }
@@ -91,6 +104,9 @@ impl World {
                     && self.nodes[..self.plan.c_nodes].iter().any(is_off)
             }
             Skip::StalledCNode => running.any(|node| self.has_stalled_c_link(node)),
+            Skip::TlsDiffers => self.keeps_node_out(),
+            Skip::NameTaken => self.is_name_taken(),
+            Skip::MixedClusters => self.has_mixed_clusters,
         }
     }
 

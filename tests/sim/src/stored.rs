@@ -95,6 +95,14 @@ impl World {
         }
     }
 
+    pub(crate) fn remember_tls(&mut self, node: usize, server: usize) {
+        if self.nodes[node].full_disk == 0 {
+            let device = &mut self.nodes[node].device;
+            let name = host(device.connections[server].name);
+            device.last_servers.store_verified(&name);
+        }
+    }
+
     pub(crate) fn store_agreement(&mut self, node: usize, state: StoredAgreement) {
         let is_stored = self.nodes[node].full_disk == 0;
         let device = &mut self.nodes[node].device;
@@ -137,6 +145,15 @@ impl World {
         }
     }
 
+    /// Switches all nodes off. They boot with other addresses, also in corosync.conf.
+    pub(crate) fn renumber(&mut self) {
+        for node in 0..self.nodes.len() {
+            self.crash(node);
+            self.nodes[node].network += 1;
+            self.nodes[node].ring_network += 1;
+        }
+    }
+
     pub(crate) fn take_snapshot(&mut self, node: usize) {
         let node_state = &mut self.nodes[node];
         let stored = node_state.device.last_servers.clone();
@@ -146,6 +163,7 @@ impl World {
     pub(crate) fn roll_back(&mut self, node: usize) {
         if let Some((list, stored)) = self.nodes[node].snapshot.take() {
             self.crash(node);
+            self.nodes[node].tls.forget_servers();
             (self.nodes[node].list, self.nodes[node].device.last_servers) = (list, stored);
             self.boot(node);
         }

@@ -148,7 +148,7 @@ fn node_obeys_no_unverified_server() {
                 }
                 handshakes += 1;
                 if !next.is_encrypting {
-                    assert_ne!(tls, TlsSupport::Required);
+                    assert_eq!(tls, TlsSupport::Unsupported);
                     next.check_from_init();
                     continue;
                 }
@@ -161,7 +161,8 @@ fn node_obeys_no_unverified_server() {
             }
         }
     }
-    assert_eq!(handshakes, 2 * 7, "two of nine pairs of modes do not fit");
+    // Of nine pairs of modes, two do not fit. A third would fall back from TLS to plain text.
+    assert_eq!(handshakes, 2 * 6);
 }
 
 /// A server, and the steps of a client towards its admission.

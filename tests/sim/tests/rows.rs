@@ -391,3 +391,22 @@ fn vote_returns_to_partition_that_can_use_it() {
         assert!(!quorate.is_empty() && !quorate.contains(&3), "{quorate:?}");
     }
 }
+
+/// The arbiter restarts, and two C nodes split before they have reconnected. They cast the vote
+/// without the token, and corosync restores it on the loser in the next ring.
+#[test]
+fn c_node_corrects_restored_vote_at_once() {
+    let mut restored = 0;
+    for algorithm in [Algorithm::FfSplit, Algorithm::Lms] {
+        for seed in 0..10 {
+            let mut plan = split(algorithm, vec![(9_000, 500, FaultKind::RestartServer)]);
+            (plan.seed, plan.c_nodes, plan.token) = (seed, 2, 6_600);
+            let outcome = World::new(&plan, Flaw::None).traced().run();
+            assert_eq!(outcome.violation, None, "{plan}");
+            assert!(outcome.times.two_serve < 250, "{:?}: {plan}", outcome.times);
+            let mut lines = outcome.trace.iter();
+            restored += usize::from(lines.any(|line| line.contains("restores vote true")));
+        }
+    }
+    assert!(restored >= 10, "only {restored} worlds restore a vote");
+}

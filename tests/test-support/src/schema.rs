@@ -40,7 +40,7 @@ impl Schema {
     ///
     /// The paths of the invalid values, and the reasons.
     pub fn check(self, report: &Value) -> Result<(), String> {
-        // Events, the lines of --watch, have no field `report`.
+        // Events, the lines of watch, have no field `report`.
         let name = report["report"].as_str().unwrap_or("event");
         validate(self, name, report)
     }

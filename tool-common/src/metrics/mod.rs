@@ -30,11 +30,8 @@ pub struct MetricsOptions {
     listen: Option<SocketAddr>,
     #[command(flatten)]
     timeout: TimeoutOption,
-    #[arg(skip)]
-    ignores_json: bool,
 }
 
-/// The options of earlier releases accept `--json` and ignore it.
 impl From<MetricsOutput> for MetricsOptions {
     fn from(output: MetricsOutput) -> Self {
         Self {
@@ -44,7 +41,6 @@ impl From<MetricsOutput> for MetricsOptions {
                 MetricsOutput::OpenMetrics | MetricsOutput::Prometheus => None,
             },
             timeout: TimeoutOption::default(),
-            ignores_json: true,
         }
     }
 }
@@ -71,7 +67,7 @@ impl<R: Fn(Source<'_>) -> Result<String, Failed>> Metrics<'_, R> {
             Exit::Internal
         } else if options.prometheus {
             print(&page::as_prometheus(&page()))
-        } else if self.context.format == Format::Json && !options.ignores_json {
+        } else if self.context.format == Format::Json {
             print_json(&samples::report(&page(), clock::heading("metrics")))
         } else {
             print(&page())

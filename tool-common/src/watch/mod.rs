@@ -1,4 +1,4 @@
-//! Implements `--watch`, which prints events as they happen.
+//! Implements `watch`, which prints events as they happen.
 //!
 //! On a terminal, it also shows the current state above the events.
 
@@ -18,7 +18,7 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
 use std::thread;
 use std::time::Duration;
 
-/// The `--watch` of a tool.
+/// The `watch` of a tool.
 #[derive(Debug)]
 pub struct Watch<'a> {
     pub tool: Tool,
@@ -30,7 +30,7 @@ pub struct Watch<'a> {
 }
 
 impl Watch<'_> {
-    /// Runs `--watch` until the user interrupts it or the daemon stops.
+    /// Runs `watch` until the user interrupts it or the daemon stops.
     pub fn run(&self, format: Format) -> Exit {
         let screen = Screen::of_stdout();
         let watched = match format {

@@ -3,6 +3,7 @@
 //! NSS's `pkcs11n.h` defines the object classes and attributes. The objects match those of
 //! `certutil` 3.87.
 
+mod crl;
 mod database;
 mod module;
 mod objects;
@@ -10,6 +11,7 @@ mod sqlite;
 mod transport;
 mod trust;
 
+pub use crl::Crls;
 pub use database::Database;
 pub use module::Access;
 pub use objects::Stored;

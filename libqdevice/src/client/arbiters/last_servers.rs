@@ -1,6 +1,6 @@
-use crate::base::{ClusterName, NodeId, StoredFault, parse_stored};
+use crate::base::{ClusterName, NodeId, StoredFault, TlsSupport, parse_stored};
 use crate::client::arbiters::StoredAgreement;
-use crate::client::config::CmapSnapshot;
+use crate::client::config::{CmapSnapshot, running_addresses};
 use crate::report::DeviceReport;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -31,6 +31,10 @@ pub struct LastServers {
     /// See [`Action::StoreAgreement`](crate::client::Action::StoreAgreement).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub agreement: Option<StoredAgreement>,
+    /// Host names of the servers that this node has verified with TLS. See
+    /// [`Action::RememberTls`](crate::client::Action::RememberTls).
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    verified: BTreeSet<String>,
 }
 
 impl LastServers {
@@ -59,11 +63,7 @@ impl LastServers {
     /// Different addresses mean that the cluster has moved or that this machine is a clone. A clone
     /// must not connect to the original cluster's servers.
     pub fn bind(&mut self, cmap: &CmapSnapshot, node: NodeId) -> bool {
-        // The value looks like "r(0) ip(192.0.2.1) r(1) ip(2001:db8::1) ". Unlike corosync.conf, it
-        // never contains host names.
-        let text = cmap.text(&format!("runtime.members.{node}.ip"));
-        let words = text.as_deref().unwrap_or_default().split_whitespace();
-        self.bind_to(words.filter_map(|word| word.strip_prefix("ip(")?.strip_suffix(')')))
+        self.bind_to(running_addresses(cmap, node).iter().map(String::as_str))
     }
 
     /// Like [`Self::bind`], but takes corosync's current or future addresses from the caller
@@ -83,6 +83,24 @@ impl LastServers {
         }
         self.addresses = addresses;
         has_moved
+    }
+
+    /// Records the TLS setting with which the daemon starts. With `tls: off`, the administrator has
+    /// given up TLS, so the node forgets which servers it has verified.
+    pub fn on_start(&mut self, tls: TlsSupport) {
+        if tls == TlsSupport::Unsupported {
+            self.verified.clear();
+        }
+    }
+
+    /// Returns the names of the servers that this node has verified with TLS.
+    pub const fn verified(&self) -> &BTreeSet<String> {
+        &self.verified
+    }
+
+    /// Records that this node has verified the server at `host`.
+    pub fn store_verified(&mut self, host: &str) {
+        self.verified.insert(host.to_owned());
     }
 
     /// Removes the servers and the agreement.
@@ -169,6 +187,18 @@ mod tests {
         assert_eq!(read(&cluster), servers);
         let other_cluster = read(&"other".into());
         assert_eq!(other_cluster.id("a"), None);
+    }
+
+    #[test]
+    fn verified_servers_stay_until_tls_is_off() {
+        let text = br#"{"cluster":"demo","addresses":["192.0.2.1"],"ids":{},"verified":["a"]}"#;
+        let mut servers = LastServers::from_text(text, &"demo".into()).unwrap();
+        servers.store_verified("b");
+        assert!(servers.bind_to(["192.0.2.9"].into_iter()));
+        servers.on_start(TlsSupport::Supported);
+        assert!(servers.verified().iter().eq(["a", "b"]));
+        servers.on_start(TlsSupport::Unsupported);
+        assert!(servers.verified().is_empty());
     }
 
     #[test]

@@ -18,19 +18,19 @@ pub use logging::debug_enabled;
 use net_keys::{
     addresses, connect_timeout, keep_active_partition, port, strategy, tie_breaker, tls,
 };
-pub(super) use node_list::same_nodes;
 pub use node_list::{node_addresses, node_names, unresolved_names};
+pub(super) use node_list::{running_addresses, same_nodes};
 pub use settings::{MasterWins, QdeviceSettings};
 pub use start_keys::StartKeys;
 
 use super::diagnostics::notice::Notice;
 use crate::base::{
     AboutNode, ClusterName, ConfiguredVotes, KeepActivePartition, Millis, NodeId, NodeList,
-    NodeNames, TieBreaker, TlsSupport, vote_times,
+    NodeNames, NodeProfile, TieBreaker, TlsSupport, vote_times,
 };
 use crate::vote::{Strategy, WaitForAll};
 use heuristics::in_range;
-use node_list::{configured_nodes, node_votes};
+use node_list::{configured_nodes, node_votes, ring_addresses};
 use std::collections::BTreeMap;
 
 /// Validated configuration of the client, from corosync.conf and the option `-S`. [C:
@@ -93,6 +93,7 @@ pub struct ClientConfig {
     /// Votes of the configured nodes. A node without an entry has one vote.
     pub node_votes: BTreeMap<NodeId, u32>,
     pub about: AboutNode,
+    pub profile: NodeProfile,
     pub heuristics: HeuristicsPlan,
     pub start_keys: StartKeys,
     pub notices: Vec<Notice>,
@@ -114,6 +115,8 @@ pub struct ClusterConfig {
     /// `quorum.wait_for_all`, which applies from the next start of corosync.
     pub wait_for_all: WaitForAll,
     pub about: AboutNode,
+    /// `None` if the new value of `tls` is invalid.
+    pub profile: Option<NodeProfile>,
     /// Poll timeouts, or the reason why they are invalid.
     pub timeouts: Result<PollTimeouts, ConfigFault>,
     /// See [`ClientConfig::ring_time`].
@@ -202,6 +205,7 @@ impl ClientConfig {
             names: node_names(cmap),
             node_votes: node_votes(cmap),
             about: about_node(cmap),
+            profile: profile(cmap)?,
             heuristics,
             start_keys: StartKeys::from_cmap(cmap),
             notices,
@@ -219,6 +223,9 @@ impl ClientConfig {
         if !same_nodes(&self.nodes, &new.nodes) {
             self.nodes = new.nodes;
             self.about = new.about;
+        }
+        if let Some(profile) = new.profile {
+            self.profile = profile;
         }
         self.node_votes = new.node_votes;
         self.device_votes = new.device_votes;
@@ -322,6 +329,7 @@ impl ClusterConfig {
             expected_votes: expected_votes(cmap),
             wait_for_all: wait_for_all(cmap),
             about: about_node(cmap),
+            profile: profile(cmap).ok(),
             timeouts,
             ring_time: ring_time(cmap),
             heartbeat: heartbeat(normal, settings, &mut Vec::new()),
@@ -331,6 +339,10 @@ impl ClusterConfig {
             notices,
         })
     }
+}
+
+fn profile(cmap: &CmapSnapshot) -> Result<NodeProfile, ConfigFault> {
+    Ok(NodeProfile::new(tls(cmap)?, ring_addresses(cmap)))
 }
 
 fn about_node(cmap: &CmapSnapshot) -> AboutNode {

@@ -1,7 +1,7 @@
 //! Configured nodes from corosync.conf. [C: qdevice-cmap.c, `qdevice_cmap_get_nodelist`]
 
 use super::{CmapSnapshot, CmapValue, ConfigFault};
-use crate::base::{NodeId, NodeInfo, NodeList, NodeName, NodeNames};
+use crate::base::{NodeId, NodeInfo, NodeList, NodeName, NodeNames, RingAddresses};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
@@ -58,6 +58,36 @@ pub fn node_addresses(cmap: &CmapSnapshot) -> Vec<(NodeId, String)> {
         found.extend(links.map(|address| (id, address.into_owned())));
     }
     found
+}
+
+/// Returns the IP addresses that corosync uses on a node.
+pub(in crate::client) fn running_addresses(cmap: &CmapSnapshot, node: NodeId) -> Vec<String> {
+    // The value looks like "r(0) ip(192.0.2.1) r(1) ip(2001:db8::1) ". Unlike corosync.conf, it
+    // never contains host names.
+    let text = cmap.text(&format!("runtime.members.{node}.ip"));
+    text.as_deref()
+        .unwrap_or_default()
+        .split_whitespace()
+        .filter_map(|word| word.strip_prefix("ip(")?.strip_suffix(')'))
+        .map(str::to_owned)
+        .collect()
+}
+
+/// Reads the ring addresses of all configured nodes.
+///
+/// The list includes this node's own IP addresses, so that it still overlaps with that of another
+/// node after host names in corosync.conf have been replaced with addresses, or the reverse.
+pub(super) fn ring_addresses(cmap: &CmapSnapshot) -> RingAddresses {
+    let own = cmap.u32("runtime.votequorum.this_node_id").map(NodeId);
+    let addresses: Vec<String> = node_addresses(cmap)
+        .into_iter()
+        .map(|(_, address)| address)
+        .chain(
+            own.into_iter()
+                .flat_map(|node| running_addresses(cmap, node)),
+        )
+        .collect();
+    RingAddresses::new(addresses.iter().map(String::as_str))
 }
 
 /// Reads the votes of the nodes that have `quorum_votes`.

@@ -2,6 +2,7 @@
 
 use crate::base::{Facts, Heuristics, Level, Repeats, ServerLoss, Vote, VoteReason};
 use crate::client::{LinkFault, Next, Notice, Reason};
+use crate::report::FailureCause;
 
 impl Notice {
     /// Returns the log level, as in the C program, and the structured fields of the log line.
@@ -57,7 +58,7 @@ impl Notice {
             Self::ConnectFailed(fault) => (Level::Error, counted(fault.loss(), None)),
             // Follows the line about the refusal, which is already rate-limited. As a repeat of
             // that line it would be lost.
-            Self::Hint(_) => {
+            Self::Hint(_) | Self::Excluded(_) => {
                 let reason = Some(ServerLoss::Refused.word());
                 (Level::Error, Facts { reason, ..none })
             }
@@ -132,7 +133,7 @@ fn detail(reason: &Reason) -> Option<&str> {
     } else if *reason == Reason::NoReply {
         Some("no reply")
     } else {
-        reason.hint()
+        reason.hint().or(reason.cause().map(FailureCause::word))
     }
 }
 

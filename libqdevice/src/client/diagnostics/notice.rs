@@ -1,7 +1,7 @@
 use crate::base::{Heuristics, Millis, RingId, Vote, VoteReason};
 use crate::client::{ConfigFault, LinkFault, Reason};
-use crate::report::ForcedEnd;
 use crate::report::phrases::with_port;
+use crate::report::{Exclusion, ForcedEnd};
 
 /// Notice for the operator. `Display` is the log line.
 ///
@@ -65,6 +65,9 @@ pub enum Notice {
     /// Explains a refusal of the server.
     #[error("{0}")]
     Hint(&'static str),
+    /// Follows [`Ended`](Self::Ended) if the node stays excluded until an administrator acts.
+    #[error("{}. Fix: {}", .0.text(), .0.fix())]
+    Excluded(Exclusion),
     #[error("Sleeping for {} ms before reconnect", .0.0)]
     Sleeping(Millis),
     #[error("Keeping the vote for up to {} ms while waiting for the arbiter to return", .0.0)]
@@ -145,6 +148,7 @@ impl Notice {
                 | Self::Ended(_)
                 | Self::EndedAgain(_)
                 | Self::Hint(_)
+                | Self::Excluded(_)
                 | Self::Sleeping(_)
                 | Self::VoteKept(_)
                 | Self::VoteChanged { .. }

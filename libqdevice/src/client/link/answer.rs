@@ -32,6 +32,8 @@ pub(super) struct Answer {
     inherited_until: Option<Time>,
     /// Reason to log if the vote changes without a connection.
     reason_without_server: Diagnostic<VoteReason>,
+    /// Whether the last NACK came from this node, because it had no decision of the server.
+    is_own_nack: Diagnostic<bool>,
 }
 
 impl Answer {
@@ -42,6 +44,7 @@ impl Answer {
             is_outdated: false,
             inherited_until: None,
             reason_without_server: Diagnostic::new(VoteReason::NoServer),
+            is_own_nack: Diagnostic::new(false),
         }
     }
 
@@ -52,6 +55,10 @@ impl Answer {
     /// Whether the node expects no vote from this server in the current ring.
     pub(super) fn is_against(&self) -> bool {
         self.vote == Vote::Nack && !self.is_outdated
+    }
+
+    pub(super) fn is_own_nack(&self) -> bool {
+        self.vote == Vote::Nack && *self.is_own_nack
     }
 
     pub(super) const fn inherited_until(&self) -> Option<Time> {
@@ -205,11 +212,13 @@ impl Answer {
     pub(super) fn refuse(&mut self, reason: VoteReason, turn: &mut Turn<'_>) {
         turn.guard.give_up(turn.server);
         self.inherited_until = None;
+        *self.is_own_nack = false;
         self.set(Vote::Nack, reason, turn);
     }
 
     fn refuse_without_server(&mut self, turn: &mut Turn<'_>) {
         self.refuse(*self.reason_without_server, turn);
+        *self.is_own_nack = true;
     }
 
     /// Accepts the vote, unless the node must withhold it.

@@ -148,7 +148,7 @@ impl Connection {
         let is_open = self.is_open();
         match (&mut self.phase, event) {
             (Phase::Connecting { until, .. }, Link::Up) => {
-                self.phase = Phase::Handshake(Handshake::start(self.seq, turn), *until);
+                self.phase = Phase::Handshake(Handshake::start(self.seq, &self.host, turn), *until);
             }
             (Phase::Connecting { has_failed, .. }, Link::Down(fault)) => {
                 *has_failed = true;

@@ -5,7 +5,9 @@
 
 use super::pace::Pace;
 use super::session::{Features, LastSeq, Session, server_error};
-use crate::base::{Millis, Protection, RingId, ServerIdentity, Time, TlsSupport};
+use crate::base::{
+    Millis, NodeProfile, Protection, RingId, ServerIdentity, Time, TlsMismatch, TlsSupport,
+};
 use crate::client::call::context::Turn;
 use crate::client::diagnostics::notice::Notice;
 use crate::client::event::Action;
@@ -32,6 +34,8 @@ pub(super) struct Handshake {
     /// lease.
     kept_heartbeat: Option<Millis>,
     pace: Pace,
+    /// Profile for INIT. The session reports any later change.
+    profile: NodeProfile,
 }
 
 /// The last message sent.
@@ -54,9 +58,13 @@ enum Step {
 impl Handshake {
     /// Sends PREINIT with the cluster name. As in the C program, PREINIT reuses the sequence number
     /// of the previous message.
-    pub(super) fn start(seq: LastSeq, turn: &mut Turn<'_>) -> Self {
-        let cluster = turn.local.config.cluster_name.clone();
-        turn.send(Message::PreInit(PreInit::new(seq.0, cluster)));
+    pub(super) fn start(seq: LastSeq, host: &str, turn: &mut Turn<'_>) -> Self {
+        let config = &turn.local.config;
+        turn.send(Message::PreInit(PreInit {
+            tls: Some(config.tls),
+            has_verified: turn.local.has_verified(host),
+            ..PreInit::new(seq.0, config.cluster_name.clone())
+        }));
         let kept = turn.grant().earlier_lease();
         Self {
             step: Step::PreInit,
@@ -68,6 +76,7 @@ impl Handshake {
                 Some(_) | None => None,
             },
             pace: Pace::default(),
+            profile: config.profile.clone(),
         }
     }
 
@@ -143,7 +152,13 @@ impl Handshake {
 
     /// Begins the session with a server that has accepted this node.
     pub(super) fn begin_session(&self, server: Features, turn: &mut Turn<'_>) -> Session {
-        Session::new(server, self.pace.clone(), self.seq, turn)
+        Session::new(
+            server,
+            self.pace.clone(),
+            self.seq,
+            self.profile.clone(),
+            turn,
+        )
     }
 
     fn check_seq(&self, seq: Option<u32>) -> Result<(), Reason> {
@@ -174,8 +189,12 @@ impl Handshake {
             };
             return Ok(());
         }
-        if modes.contains(&TlsSupport::Required) {
-            return Err(Reason::IncompatibleTls { server, client });
+        match TlsMismatch::of(server, client, turn.local.has_verified(host)) {
+            Some(TlsMismatch::NodeHasNone | TlsMismatch::ServerHasNone) => {
+                return Err(Reason::IncompatibleTls { server, client });
+            }
+            Some(TlsMismatch::Withdrawn) => return Err(Reason::TlsWithdrawn),
+            None => {}
         }
         if client == TlsSupport::Supported {
             turn.tell(Notice::NotEncrypted);
@@ -239,6 +258,7 @@ impl Handshake {
             run: relay.map(|_| *run),
             lease: all_use_leases.then_some(LeaseUpdate::OnAllNodes),
             node_names: config.names.clone(),
+            profile: Some(self.profile.clone()),
         }));
         self.sent_at = turn.now;
         let lease = Lease::new(heartbeat, turn.now);

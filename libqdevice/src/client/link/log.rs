@@ -4,7 +4,7 @@ use crate::base::Time;
 use crate::client::call::context::Turn;
 use crate::client::diagnostics::notice::Notice;
 use crate::client::reason::{LinkFault, Next, Reason};
-use crate::report::ConnectionState;
+use crate::report::{ConnectionState, Exclusion};
 
 /// Connections and failures of a link, and the rate limit for its log lines.
 ///
@@ -46,6 +46,7 @@ impl LinkLog {
     /// Logs the end of a connection or an attempt, which was in this `state`.
     pub(super) fn on_end(
         &mut self,
+        host: &str,
         reason: Reason,
         next: Next,
         state: ConnectionState,
@@ -61,7 +62,15 @@ impl LinkLog {
             return turn.tell(Notice::EndedAgain(reason));
         }
         let hint = reason.hint();
+        let config = &turn.local.config;
+        let cluster = config.cluster_name.to_text().0;
+        let exclusion = reason
+            .cause()
+            .and_then(|cause| Exclusion::new(cause, host, config.port, &cluster));
         turn.tell(Notice::Ended(reason));
+        if let Some(exclusion) = exclusion {
+            turn.tell(Notice::Excluded(exclusion));
+        }
         if let Some(hint) = hint {
             turn.tell(Notice::Hint(hint));
         }

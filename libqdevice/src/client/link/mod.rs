@@ -91,6 +91,11 @@ impl ServerLink {
         self.answer.is_against()
     }
 
+    /// Whether the node votes against by itself, without a decision of the server.
+    pub(super) fn has_own_nack(&self) -> bool {
+        self.answer.is_own_nack()
+    }
+
     pub(super) fn log(&self) -> &LinkLog {
         &self.log
     }
@@ -186,7 +191,10 @@ impl ServerLink {
                 self.log.on_connect_failed(fault.clone(), turn);
                 self.connection.retry(self.urgency(turn), turn);
             }
-            News::Accepted => self.answer.expire(turn),
+            News::Accepted => {
+                self.answer.expire(turn);
+                self.update_profile(turn);
+            }
             &News::Vote {
                 vote,
                 had_grant,
@@ -233,6 +241,12 @@ impl ServerLink {
     pub(super) fn lengthen_heartbeat(&mut self, turn: &mut Turn<'_>) {
         if let Some(session) = self.connection.session_mut() {
             session.lengthen_heartbeat(turn);
+        }
+    }
+
+    fn update_profile(&mut self, turn: &mut Turn<'_>) {
+        if let Some(session) = self.connection.session_mut() {
+            session.update_profile(turn);
         }
     }
 
@@ -298,6 +312,7 @@ impl ServerLink {
 
     pub(super) fn on_reload(&mut self, nodes: ReloadedNodes, turn: &mut Turn<'_>) {
         self.lengthen_heartbeat(turn);
+        self.update_profile(turn);
         if nodes == ReloadedNodes::Changed {
             self.report(turn, |session, turn| {
                 session.report_config(NodeListKind::ChangedConfig, None, turn);
@@ -410,7 +425,8 @@ impl ServerLink {
             reason,
             Reason::OtherAddress(_) | Reason::Stalled | Reason::ForeignServer(_)
         );
-        self.log.on_end(reason, next, self.connection.state(), turn);
+        let (host, state) = (self.connection.host(), self.connection.state());
+        self.log.on_end(host, reason, next, state, turn);
         self.end_session(next, why, turn);
         let urgency = if has_other_way {
             Urgency::Immediate

@@ -12,7 +12,8 @@
 
 use super::pace::Pace;
 use crate::base::{
-    Diagnostic, Heuristics, Millis, NodeList, Protection, RingId, ServerIdentity, Time, Vote,
+    Diagnostic, Heuristics, Millis, NodeList, NodeProfile, Protection, RingId, ServerIdentity,
+    Time, Vote,
 };
 use crate::client::call::context::Turn;
 use crate::client::config::ClientConfig;
@@ -31,6 +32,8 @@ pub(in crate::client) struct Session {
     server: Features,
     pace: Pace,
     seq: LastSeq,
+    /// Last reported profile.
+    profile: NodeProfile,
     /// Last reported result of the heuristics.
     heuristics: Heuristics,
     /// Time of the first reports. `None` while they wait for the heuristics. Afterwards the node
@@ -87,7 +90,13 @@ pub(in crate::client) enum News {
 }
 
 impl Session {
-    pub(super) fn new(server: Features, pace: Pace, seq: LastSeq, turn: &mut Turn<'_>) -> Self {
+    pub(super) fn new(
+        server: Features,
+        pace: Pace,
+        seq: LastSeq,
+        profile: NodeProfile,
+        turn: &mut Turn<'_>,
+    ) -> Self {
         let longest = turn.local.agreed.map(|agreed| agreed.longest_heartbeat);
         if server.relay && longest > Some(turn.local.config.heartbeat) {
             // First, because a restarted server must not decide before it knows this.
@@ -100,6 +109,7 @@ impl Session {
             server,
             pace,
             seq,
+            profile,
             heuristics: Heuristics::Undefined,
             running_since: None,
             waits_until: Diagnostic::default(),
@@ -383,6 +393,18 @@ impl Session {
         };
         send_report(report, turn);
         self.report_quorum(turn);
+    }
+
+    /// Reports the TLS setting and the ring addresses if a reload has changed them.
+    pub(super) fn update_profile(&mut self, turn: &mut Turn<'_>) {
+        let profile = &turn.local.config.profile;
+        if self.server.relay && self.profile != *profile {
+            self.profile = profile.clone();
+            turn.send(Message::Relay(Relay {
+                profile: Some(profile.clone()),
+                ..Relay::default()
+            }));
+        }
     }
 
     pub(super) fn report_config(

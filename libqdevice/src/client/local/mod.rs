@@ -6,8 +6,10 @@ pub(super) mod running_votes;
 use super::config::ClientConfig;
 use crate::base::{ConfiguredVotes, Millis, NodeList, Quorate, RingId, Vote, vote_times};
 use crate::vote::WaitForAll;
+use crate::wire::is_same_host;
 use membership::Membership;
 use running_votes::RunningVotes;
+use std::collections::BTreeSet;
 
 /// Configuration and corosync state of this node. The guard and the policy read it, but only the
 /// `node` module changes it.
@@ -31,6 +33,8 @@ pub struct Local {
     pub(super) has_diskless_sbd: bool,
     /// Whether Proxmox VE was running when the current ring began.
     pub(super) has_proxmox: bool,
+    /// Names of the servers that this node has ever verified with TLS.
+    pub(super) verified_servers: BTreeSet<String>,
 }
 
 /// Summary of the agreement on arbiters, for use by the guard and the links.
@@ -67,6 +71,7 @@ impl Local {
             lacks_servers: false,
             has_diskless_sbd: false,
             has_proxmox: false,
+            verified_servers: BTreeSet::new(),
         }
     }
 
@@ -106,6 +111,12 @@ impl Local {
     /// answers under a configured name.
     pub(super) fn has_agreed_servers(&self) -> bool {
         self.agreed.is_some_and(|agreed| agreed.on_servers)
+    }
+
+    /// Whether this node has verified the server before, and so must not use it without TLS.
+    pub(super) fn has_verified(&self, host: &str) -> bool {
+        let mut known = self.verified_servers.iter();
+        known.any(|verified| is_same_host(verified, host))
     }
 
     pub(super) fn absent_nodes(&self) -> usize {

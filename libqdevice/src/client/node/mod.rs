@@ -10,13 +10,14 @@ use super::call::output::{Actions, Output};
 use super::call::timers::Timers;
 use super::config::ClientConfig;
 use super::diagnostics::observer::View;
-use super::event::{Event, Link};
+use super::event::{Action, Event, Link};
 use super::guard::{Guard, LeftVote};
 use super::link::{ServerLink, last_server_identity};
 use super::local::Local;
-use crate::base::Time;
+use crate::base::{Protection, Time};
 use crate::vote::{StrategyFault, VoteFacts};
 use routing::{End, Parts};
+use std::collections::BTreeSet;
 
 /// State machine of one cluster node, including the links to its servers.
 ///
@@ -112,6 +113,14 @@ impl Node {
         self.shared.local.agreed = Some(agreeing.agreed());
         self.parts.agreeing = Some(agreeing);
         self.note_several_servers();
+        self
+    }
+
+    /// Keeps the node from using these servers without TLS. `hosts` are the names that
+    /// [`Action::RememberTls`] has stored.
+    #[must_use]
+    pub fn with_verified_servers(mut self, hosts: BTreeSet<String>) -> Self {
+        self.shared.local.verified_servers = hosts;
         self
     }
 
@@ -267,6 +276,7 @@ impl Node {
         self.shared.local.agreed = self.parts.agreeing.as_ref().map(Agreeing::agreed);
         self.update_joining(now, &mut output);
         self.note_several_servers();
+        self.note_verified_servers(&mut output);
         self.update_reach(now, &mut output);
         self.parts.vote(&mut self.shared.turn(now, &mut output));
         if let Some(ok) = self.parts.servers.end() {
@@ -322,6 +332,37 @@ impl Node {
         parts
             .servers
             .each(turn, |link, turn| link.report_reach(links, turn));
+    }
+
+    /// Remembers the servers that have accepted this node over TLS.
+    ///
+    /// Another server that answers under the name of the agreed one is not remembered, because the
+    /// agreed one may never have offered TLS.
+    fn note_verified_servers(&mut self, output: &mut Output) {
+        for (server, link) in self.parts.servers.iter().enumerate() {
+            let has_tls = link
+                .session()
+                .is_some_and(|session| session.server().protection != Protection::Plain);
+            let is_new = has_tls && !self.shared.local.has_verified(link.host());
+            if is_new && !self.awaits_other_identity(server) && !self.view().is_foreign(server) {
+                let verified = &mut self.shared.local.verified_servers;
+                verified.insert(link.host().to_owned());
+                output.add(server, Action::RememberTls);
+            }
+        }
+    }
+
+    /// Whether the certificate of a server differs from the identity of the previous connection,
+    /// and the server has yet to send the identity by which this cluster knows it.
+    fn awaits_other_identity(&self, server: usize) -> bool {
+        let session = self.parts.servers[server].session();
+        let (Some(session), Some(agreeing)) = (session, &self.parts.agreeing) else {
+            return false;
+        };
+        let known = self.shared.guard.grant(server).identity();
+        !known.may_be(session.server().certified)
+            && agreeing.nodes_at(server).is_none()
+            && session.server().relay
     }
 
     fn note_several_servers(&mut self) {

@@ -115,6 +115,7 @@ impl Node {
                 | Action::Disconnect
                 | Action::RunHeuristics { .. }
                 | Action::LeaveVote(_)
+                | Action::RememberTls
                 | Action::ForgetServers
                 | Action::EndJoining
                 | Action::Ready

@@ -22,7 +22,9 @@ fn first_connection_sends_same_messages_as_c() {
         bench.sent(),
         [Message::PreInit(PreInit {
             seq: Some(1),
-            cluster
+            cluster,
+            tls: Some(TlsSupport::Unsupported),
+            has_verified: false,
         })]
     );
 
@@ -36,6 +38,7 @@ fn first_connection_sends_same_messages_as_c() {
         heartbeat: Some(Millis(8_000)),
         tie_breaker: Some(TieBreaker::Lowest),
         ring: Some(RING),
+        profile: Some(config().profile),
         ..Init::default()
     };
     assert_eq!(bench.sent(), [Message::Init(init)]);
@@ -377,6 +380,69 @@ fn connect_timeout_covers_handshake() {
     assert_eq!(bench.reason(), None);
 }
 
+/// Returns a node that has received the server's TLS setting.
+fn greeted(mut bench: Bench, server: TlsSupport) -> Bench {
+    bench.membership(RING, &[1, 2]);
+    bench.link(Link::Up);
+    bench.receive(preinit_reply(1, server));
+    bench
+}
+
+#[test]
+fn tls_mismatch_is_named_and_retried() {
+    let (off, required) = (TlsSupport::Unsupported, TlsSupport::Required);
+    for (server, tls, words) in [
+        (
+            required,
+            off,
+            "has tls: off, but the arbiter is running with -s req",
+        ),
+        (
+            off,
+            required,
+            "has tls: required, but the arbiter is running with -s off",
+        ),
+    ] {
+        let start = || greeted(Bench::new(ClientConfig { tls, ..config() }), server);
+        let text = start().reason().unwrap().to_string();
+        assert!(text.contains(words), "{text}");
+        let mut bench = start();
+        bench.actions();
+        bench.wait(8_000);
+        assert!(bench.actions().contains(&Action::Connect));
+    }
+}
+
+#[test]
+fn verified_server_is_remembered_once_admitted() {
+    let tls = TlsSupport::Supported;
+    let mut bench = greeted(Bench::new(ClientConfig { tls, ..config() }), tls);
+    bench.link(Link::TlsUp {
+        has_certificate: true,
+    });
+    assert!(!bench.actions().contains(&Action::RememberTls));
+    bench.receive(Message::InitReply(init_reply(3)));
+    assert!(bench.actions().contains(&Action::RememberTls));
+    bench.wait(1_000);
+    assert!(!bench.actions().contains(&Action::RememberTls));
+}
+
+#[test]
+fn verified_server_is_never_used_without_tls() {
+    let reason = |tls, verified: String| {
+        let mut bench = Bench::new(ClientConfig { tls, ..config() });
+        bench.node = bench.node.with_verified_servers([verified].into());
+        greeted(bench, TlsSupport::Unsupported).reason()
+    };
+    let host = config().host;
+    assert_eq!(
+        reason(TlsSupport::Supported, host.clone()),
+        Some(Reason::TlsWithdrawn)
+    );
+    assert_eq!(reason(TlsSupport::Supported, "another".to_owned()), None);
+    assert_eq!(reason(TlsSupport::Unsupported, host), None);
+}
+
 #[test]
 fn tls_choice_matches_c() {
     let (off, on, required) = (
@@ -396,15 +462,10 @@ fn tls_choice_matches_c() {
         (required, on, Ok(true)),
         (required, required, Ok(true)),
     ] {
-        let replied = || {
-            let mut bench = Bench::new(ClientConfig { tls, ..config() });
-            bench.membership(RING, &[1, 2]);
-            bench.link(Link::Up);
-            bench.receive(preinit_reply(1, server));
-            bench
-        };
+        let replied = || greeted(Bench::new(ClientConfig { tls, ..config() }), server);
         let choice = match replied().reason() {
-            Some(reason) => Err(reason.to_string()),
+            // The explanation follows the line of the C program.
+            Some(reason) => Err(reason.to_string().split(". ").next().unwrap().to_owned()),
             None => Ok(replied().actions().contains(&Action::StartTls)),
         };
         assert_eq!(choice, starts_tls, "server {server:?}, node {tls:?}");

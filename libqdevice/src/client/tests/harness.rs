@@ -50,6 +50,7 @@ pub(in crate::client) fn cluster_config() -> ClusterConfig {
         expected_votes: config.expected_votes,
         wait_for_all: config.wait_for_all,
         about: config.about,
+        profile: Some(config.profile),
         timeouts: Ok(PollTimeouts {
             normal: config.timeout,
             sync: config.sync_timeout,

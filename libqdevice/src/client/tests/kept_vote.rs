@@ -7,6 +7,7 @@ use crate::client::tests::harness::{
     vote_info,
 };
 use crate::client::{Action, Event, HeuristicsMode, Link, LinkFault, Notice, StartFacts};
+use crate::report::{HealthState, judge};
 use crate::vote::WaitForAll;
 use crate::wire::{InitReply, LeaseUpdate, Message, NodeListKind, OptType, VoteReply};
 
@@ -72,6 +73,18 @@ pub(super) fn reported_lease(bench: &mut Bench) -> Option<LeaseUpdate> {
             None
         }
     })
+}
+
+#[test]
+fn expired_vote_is_not_called_denied() {
+    let mut bench = lost();
+    bench.wait(3_000);
+    reconnect(&mut bench);
+    bench.wait_with_server(10_000);
+    assert_eq!(bench.server().vote(), Vote::Nack);
+    assert_eq!(judge(&bench.report(), None).state, HealthState::Waiting);
+    bench.receive(vote_info(2, Vote::Nack, RING));
+    assert_eq!(judge(&bench.report(), None).state, HealthState::NotChosen);
 }
 
 #[test]

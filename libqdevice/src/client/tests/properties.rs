@@ -181,6 +181,7 @@ impl World {
                 | Action::RunHeuristics { .. }
                 | Action::Ready
                 | Action::RememberServer(_)
+                | Action::RememberTls
                 | Action::ForgetServers
                 | Action::EndJoining
                 | Action::StoreAgreement(_)

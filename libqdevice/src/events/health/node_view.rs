@@ -13,8 +13,8 @@ use crate::report::Problem::{
     NodeApart, NodeMissing, NodeStopped,
 };
 use crate::report::{
-    BROKEN_LINK_FIX, BackingServer, Condition, DeviceReport, Diagnosis, HealthState, apart_fix,
-    node_condition,
+    BROKEN_LINK_FIX, BackingServer, Condition, DeviceReport, Diagnosis, Exclusion, HealthState,
+    apart_fix, node_condition,
 };
 use std::collections::BTreeMap;
 
@@ -140,27 +140,31 @@ impl NodeView<'_> {
             .is_some_and(|one| !one.is_connected() && one.rejects_node())
     }
 
+    fn exclusion_by(&self, host: &str) -> Option<Exclusion> {
+        Exclusion::by(&self.server(host)?, &self.report.cluster)
+    }
+
     fn arbiter_loss(&self, host: &str, course: Course) -> Predicate {
         let arbiter = format!("the arbiter at {}", host.escape_debug());
         let lost = has(format!("no connection to {arbiter}"));
         let lost = match self.links.get(host) {
-            _ if self.is_rejected_by(host) => {
-                lost.with_remark("the arbiter answers, but the handshake fails")
-            }
+            _ if self.is_rejected_by(host) => match self.exclusion_by(host) {
+                Some(exclusion) => lost.with_remark(exclusion.reason()),
+                None => lost.with_remark("the arbiter answers, but the handshake fails"),
+            },
             Some(Link::Lost(ServerLoss::Closed) | Link::Stopped) => {
                 lost.with_remark("it closed the connection")
             }
             Some(Link::Lost(ServerLoss::Silent)) => lost.with_remark("no replies are arriving"),
             Some(_) | None => lost,
         };
-        let is_used = self
-            .server(host)
-            .is_some_and(|one| one.is_connected() || one.counts);
-        match course {
-            Lasting => lost,
-            Unstable => keeps(format!("losing the connection to {arbiter}")),
-            Ended if is_used => has(format!("reconnected to {arbiter}")),
-            Ended => plain(format!("no longer uses {arbiter}")),
+        match (course, self.server(host)) {
+            (Lasting, _) => lost,
+            (Unstable, _) => keeps(format!("losing the connection to {arbiter}")),
+            (Ended, Some(one)) if one.is_connected() => has(format!("reconnected to {arbiter}")),
+            // This node has since disconnected on purpose, for example to give a vote back.
+            (Ended, Some(one)) if one.counts => plain(format!("was able to reach {arbiter} again")),
+            (Ended, _) => plain(format!("no longer uses {arbiter}")),
         }
     }
 
@@ -291,9 +295,10 @@ impl Wording for NodeView<'_> {
             ),
             (Fault(HealthState::RingStalled), _) => BROKEN_LINK_FIX.to_owned(),
             (Fault(_) | NoVote(_) | ClientRejected | ClusterLost | ClusterStopped, _) => doctor,
-            (ArbiterLost(host), _) if self.is_rejected_by(host) => {
-                format!("{doctor} {CHECK_ACCESS}. {NO_REBOOT}")
-            }
+            (ArbiterLost(host), _) if self.is_rejected_by(host) => match self.exclusion_by(host) {
+                Some(exclusion) => format!("{}. {NO_REBOOT}", exclusion.fix()),
+                None => format!("{doctor} {CHECK_ACCESS}. {NO_REBOOT}"),
+            },
             (_, Lasting) if !self.report.quorate => self.advice_without_quorum(),
             _ if self.diagnosis.is_cut_off() && !self.have_others_stopped() => format!(
                 "check the network connection of {} first, then {LINKS} and the state of {}",

@@ -18,7 +18,7 @@ pub(super) struct Watched {
     departed: Vec<Departed>,
     /// Number of rejected connections since a node last connected or disconnected.
     rejections: u8,
-    /// The reason for them, once there have been too many to blame the network.
+    /// The reason for the latest one, once there have been too many to blame the network.
     rejection: Option<Box<str>>,
     rejected_at: Time,
     check_at: Option<Time>,
@@ -113,8 +113,7 @@ impl Watched {
                 self.tracker.extend_grace(now.after(grace));
             }
             (EventKind::NodeConnected { .. }, Some(node)) => {
-                self.rejections = 0;
-                self.rejection = None;
+                self.restart_count_of_rejections();
                 self.departed.retain(|one| one.node != node);
                 self.departed.shrink_to_fit();
             }
@@ -127,10 +126,11 @@ impl Watched {
 
     fn note_departure(&mut self, now: Time, node: NodeId, event: &Event) {
         let has_reason = |reason: DisconnectReason| event.reason == Some(reason.word());
-        self.rejections = 0;
-        self.rejected_at = now;
-        self.rejection =
-            has_reason(DisconnectReason::Revoked).then(|| "a certificate is revoked".into());
+        self.restart_count_of_rejections();
+        if has_reason(DisconnectReason::Revoked) {
+            self.rejected_at = now;
+            self.rejection = Some("a certificate is revoked".into());
+        }
         if self.departed.len() == MAX_DEPARTED {
             self.departed.remove(0);
         }
@@ -165,11 +165,12 @@ impl Watched {
         }
         self.forget_old_rejections(now);
         self.rejected_at = now;
-        if self.is_rejected() {
-            return false;
-        }
-        self.rejections += 1;
-        if self.rejections == MIN_REJECTIONS || self.tracker.is_open(&Problem::ClientRejected) {
+        let was_rejected = self.is_rejected();
+        self.rejections = self.rejections.saturating_add(1);
+        if was_rejected
+            || self.rejections >= MIN_REJECTIONS
+            || self.tracker.is_open(&Problem::ClientRejected)
+        {
             let text: String = event
                 .text
                 .iter()
@@ -178,7 +179,16 @@ impl Watched {
                 .collect();
             self.rejection = Some(text.into());
         }
-        self.is_rejected()
+        !was_rejected && self.is_rejected()
+    }
+
+    /// Handles a node that connects or leaves. That does not end an open alarm, because other nodes
+    /// may still be rejected.
+    fn restart_count_of_rejections(&mut self) {
+        self.rejections = 0;
+        if !self.tracker.is_ongoing(&Problem::ClientRejected) {
+            self.rejection = None;
+        }
     }
 
     fn forget_old_rejections(&mut self, now: Time) {

@@ -13,19 +13,25 @@ use tokio::time::timeout;
 pub(super) async fn converse(
     mut stream: UnixStream,
     limits: Limits,
-    places: Places,
+    mut places: Places,
     events: mpsc::Sender<IpcEvent>,
 ) {
     match timeout(TIMEOUT, read_line(&mut stream, limits.receive)).await {
         Ok(Ok(Some(line))) => {
-            let then = reply_to(&mut stream, line, limits.send, places, &events).await;
+            let then = reply_to(&mut stream, line, limits.send, &mut places, &events).await;
             if then == Some(Then::Shutdown) {
                 // Fails only if the daemon is already shutting down.
                 let _ = events.send(IpcEvent::ShutdownAnswered).await;
             }
         }
         Ok(Ok(None)) => {
-            send(&mut stream, RequestError::TooLong.into(), limits.send).await;
+            send(
+                &mut stream,
+                &mut places,
+                RequestError::TooLong.into(),
+                limits.send,
+            )
+            .await;
             discard(stream).await;
         }
         Ok(Err(error)) => tracing::debug!("IPC client disconnected: {error}"),
@@ -41,7 +47,7 @@ async fn reply_to(
     stream: &mut UnixStream,
     line: Vec<u8>,
     limit: usize,
-    places: Places,
+    places: &mut Places,
     events: &mpsc::Sender<IpcEvent>,
 ) -> Option<Then> {
     let mut from = None;
@@ -57,26 +63,24 @@ async fn reply_to(
         events.send(IpcEvent::Asked(question)).await.ok()?;
         let Piece { text, next, mode } = match answered.await.ok()? {
             Answer::Whole(reply, then) => {
-                let is_sent = send(stream, reply, limit).await;
+                let is_sent = send(stream, places, reply, limit).await;
                 return is_sent.then_some(then);
             }
             Answer::Piece(piece) => piece,
             Answer::Lines(lines) => {
-                let Ok(place) = places.watching.try_acquire() else {
+                if places.watch().is_err() {
                     let full = Reply::error("Too many clients are already watching events");
-                    send(stream, full, limit).await;
+                    send(stream, places, full, limit).await;
                     return None;
-                };
-                drop(places.asking);
-                follow(stream, lines).await;
-                drop(place);
+                }
+                follow(stream, places, lines).await;
                 return Some(Then::Close);
             }
         };
         match mode {
             SendMode::Streamed => {
                 let head: &[u8] = if from.is_none() { b"OK\n" } else { b"" };
-                if !send_bytes(stream, &[head, &text].concat()).await {
+                if !send_bytes(stream, places, &[head, &text].concat()).await {
                     return None;
                 }
             }
@@ -85,7 +89,7 @@ async fn reply_to(
                 // A reply over the limit needs no more pieces.
                 if next.is_none() || collected.len() > limit {
                     let reply = Reply::ok(collected, if_too_long);
-                    let is_sent = send(stream, reply, limit).await;
+                    let is_sent = send(stream, places, reply, limit).await;
                     return is_sent.then_some(Then::Close);
                 }
             }
@@ -98,8 +102,8 @@ async fn reply_to(
 }
 
 /// Sends lines until `lines` ends or the client disconnects.
-async fn follow(stream: &mut UnixStream, mut lines: mpsc::Receiver<String>) {
-    if !send_bytes(stream, b"OK\n").await {
+async fn follow(stream: &mut UnixStream, places: &mut Places, mut lines: mpsc::Receiver<String>) {
+    if !send_bytes(stream, places, b"OK\n").await {
         return;
     }
     let mut more = [0; 64];
@@ -107,7 +111,7 @@ async fn follow(stream: &mut UnixStream, mut lines: mpsc::Receiver<String>) {
         tokio::select! {
             line = lines.recv() => {
                 let Some(line) = line else { return };
-                if !send_bytes(stream, format!("{line}\n").as_bytes()).await {
+                if !send_bytes(stream, places, format!("{line}\n").as_bytes()).await {
                     return;
                 }
             }
@@ -121,17 +125,17 @@ async fn follow(stream: &mut UnixStream, mut lines: mpsc::Receiver<String>) {
 }
 
 /// Sends a reply. Returns whether it was sent completely.
-async fn send(stream: &mut UnixStream, reply: Reply, limit: usize) -> bool {
+async fn send(stream: &mut UnixStream, places: &mut Places, reply: Reply, limit: usize) -> bool {
     let Some(bytes) = reply.encode(limit) else {
         tell!(Error, "Can't send ipc error to client (buffer too small)");
         return false;
     };
-    send_bytes(stream, &bytes).await
+    send_bytes(stream, places, &bytes).await
 }
 
 /// Sends a part of a reply. Returns whether it was sent completely.
-async fn send_bytes(stream: &mut UnixStream, bytes: &[u8]) -> bool {
-    let sent = write_answer(stream, bytes).await;
+async fn send_bytes(stream: &mut UnixStream, places: &mut Places, bytes: &[u8]) -> bool {
+    let sent = write_answer(stream, places, bytes).await;
     if let Err(error) = &sent {
         tracing::debug!("Can't send message to IPC client. Disconnecting it: {error}");
     }
@@ -178,9 +182,19 @@ async fn read_line(stream: &mut UnixStream, limit: usize) -> io::Result<Option<V
 
 /// Writes all bytes. Fails if the client reads nothing for [`TIMEOUT`]. A client that reads slowly
 /// has no time limit.
-async fn write_answer(stream: &mut UnixStream, mut bytes: &[u8]) -> io::Result<()> {
+async fn write_answer(
+    stream: &mut UnixStream,
+    places: &mut Places,
+    mut bytes: &[u8],
+) -> io::Result<()> {
     while !bytes.is_empty() {
-        let len = timeout(TIMEOUT, stream.write(bytes)).await??;
+        let len = if let Ok(written) = timeout(STALL, stream.write(bytes)).await {
+            written?
+        } else {
+            let full = |_| io::Error::other("too many clients have stopped reading");
+            places.stall().map_err(full)?;
+            timeout(TIMEOUT.saturating_sub(STALL), stream.write(bytes)).await??
+        };
         bytes = &bytes[len..];
     }
     Ok(())
@@ -188,6 +202,9 @@ async fn write_answer(stream: &mut UnixStream, mut bytes: &[u8]) -> io::Result<(
 
 /// Timeout for receiving a command, and for a client that does not read its reply.
 const TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Time after which a client that does not read its reply makes room for others.
+pub(super) const STALL: Duration = Duration::from_millis(250);
 
 /// Maximum number of chunks that are read from a command that is too long: 1 MiB in total.
 const DISCARDED_CHUNKS: usize = 1024;

@@ -15,7 +15,7 @@ use socket::SocketFile;
 pub use socket::{IpcOptions, IpcSocket};
 use std::sync::Arc;
 use tokio::net::UnixListener;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, TryAcquireError, mpsc, oneshot};
 use tokio::task::AbortHandle;
 
 /// Running local socket. Dropping it closes the socket and removes its file.
@@ -136,6 +136,7 @@ struct Limits {
 
 async fn accept(listener: UnixListener, limits: Limits, events: mpsc::Sender<IpcEvent>) {
     let free = Arc::new(Semaphore::new(limits.clients));
+    let stalled = Arc::new(Semaphore::new(limits.clients));
     let watchers = Arc::new(Semaphore::new(WATCHERS));
     let mut pause = AcceptBackoff::default();
     loop {
@@ -155,18 +156,39 @@ async fn accept(listener: UnixListener, limits: Limits, events: mpsc::Sender<Ipc
             continue;
         };
         let places = Places {
-            asking: permit,
+            permit,
+            stalled: Some(Arc::clone(&stalled)),
             watching: Arc::clone(&watchers),
         };
         tokio::spawn(converse(stream, limits, places, events.clone()));
     }
 }
 
-/// Connection limits: the permit of this client, and the semaphore for clients that watch events.
+/// Connection limits: the permit of this client, and the semaphores of the other kinds of clients.
 #[derive(Debug)]
 struct Places {
-    asking: OwnedSemaphorePermit,
+    permit: OwnedSemaphorePermit,
+    /// For clients that have stopped reading. `None` once this client no longer blocks commands.
+    stalled: Option<Arc<Semaphore>>,
     watching: Arc<Semaphore>,
+}
+
+impl Places {
+    /// Frees the place of a client that has stopped reading, so that it does not block new
+    /// commands. Fails if too many others have stopped too, because each keeps a reply in memory.
+    fn stall(&mut self) -> Result<(), TryAcquireError> {
+        if let Some(stalled) = self.stalled.take() {
+            self.permit = stalled.try_acquire_owned()?;
+        }
+        Ok(())
+    }
+
+    /// Frees the place of a client that watches events. Fails if too many others do.
+    fn watch(&mut self) -> Result<(), TryAcquireError> {
+        self.permit = Arc::clone(&self.watching).try_acquire_owned()?;
+        self.stalled = None;
+        Ok(())
+    }
 }
 
 /// Maximum number of clients that watch events.
@@ -329,6 +351,39 @@ mod tests {
         lines.send("two".to_owned()).await.unwrap();
         drop(lines);
         assert_eq!(rest_of(watcher).await, "two\n");
+    }
+
+    #[tokio::test]
+    async fn stalled_readers_do_not_block_other_clients() {
+        const SIZE: usize = 8 << 20;
+        let dir = TempDir::new().unwrap();
+        let path = dir.path().join("socket");
+        let mut ipc = server(&path, 1);
+        let mut stalled = Vec::new();
+        for _ in 0..2 {
+            let mut tool = UnixStream::connect(&path).await.unwrap();
+            tool.write_all(b"json list\n").await.unwrap();
+            let question = tokio::select! {
+                question = asked(&mut ipc) => question,
+                _ = tool.readable() => panic!("the client was rejected"),
+            };
+            question.answer_piece(Piece {
+                text: vec![b'x'; SIZE],
+                next: None,
+                mode: SendMode::Streamed,
+            });
+            // The daemon's timer starts first, so it also expires first.
+            tool.readable().await.unwrap();
+            tokio::time::sleep(conversation::STALL * 2).await;
+            stalled.push(tool);
+        }
+        let mut third = UnixStream::connect(&path).await.unwrap();
+        third.write_all(b"status\n").await.unwrap();
+        asked(&mut ipc).await.answer(Reply::done(), Then::Close);
+        assert_eq!(rest_of(third).await, "OK\n");
+        // Only one of them was allowed to keep its reply.
+        assert_eq!(rest_of(stalled.remove(0)).await.len(), 3 + SIZE);
+        assert!(rest_of(stalled.remove(0)).await.len() < SIZE);
     }
 
     #[tokio::test]

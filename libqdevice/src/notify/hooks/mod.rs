@@ -1,15 +1,14 @@
 //! Hooks: programs of the administrator that run for every event. See docs/reference/hooks.md.
 //!
-//! A thread runs the hooks for one event at a time, so they see the events in order. Each hook has
-//! a time limit. If hooks are too slow, the oldest events are skipped, and the log says how many.
-//! A hook that asks for retries runs independently of the others, and so does the mail hook: see
-//! `retry` and `mail`.
+//! A thread runs the hooks. Each hook has its own queue, so it sees the events in order and delays
+//! no other hook. Each run has a time limit. If a hook is too slow, its oldest events are skipped,
+//! and the log says how many. The mail hook gets mails instead of events: see `mail`.
 
 mod backlog;
 mod find;
 mod mail;
+mod queue;
 mod results;
-mod retry;
 mod run;
 
 use super::Records;
@@ -22,7 +21,7 @@ use crate::ipc::Reply;
 use crate::report::HooksReport;
 pub use find::{Found, Refusal, lasting_directory};
 use nix::unistd::{User, geteuid};
-use retry::Queue;
+use queue::Queue;
 use run::{Input, Mode, Runner};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -190,7 +189,6 @@ struct Hooks {
     runner: Runner,
     /// Messages about unusable hooks that were already logged.
     logged: BTreeSet<String>,
-    /// The queues of the hooks that ask for retries.
     queues: BTreeMap<PathBuf, Queue>,
     /// The running test, if there is one.
     test: JoinSet<()>,
@@ -202,37 +200,46 @@ impl Hooks {
         loop {
             tokio::select! {
                 batch = records.batch() => match batch {
-                    Some((events, missed)) => self.handle(&events, missed, &records).await,
-                    None => return,
+                    Some((events, missed)) => self.handle(&events, missed, &records),
+                    None => break,
                 },
-                Some((source, question)) = tests.recv(), if self.test.is_empty() => self.start_test(source, question).await,
+                Some((source, question)) = tests.recv(), if self.test.is_empty() => self.start_test(source, question),
                 Some(_) = self.test.join_next() => {}
             }
         }
+        for queue in self.queues.into_values() {
+            queue.finish().await;
+        }
     }
 
-    /// Runs the ordinary hooks, and leaves the others and the answer to a task, because they may
-    /// take minutes.
-    async fn start_test(&mut self, source: Source, question: Question) {
+    /// Leaves the hooks and the answer to a task, because they may take minutes.
+    fn start_test(&mut self, source: Source, question: Question) {
         // The feed does not have this event, so it has no sequence number.
-        let test = Arc::new(Record::new(
-            source,
-            0,
-            clock::wall_millis(),
-            EventKind::HookTest.into(),
-        ));
-        let (retried, ordinary) = by_retries(self.find());
-        self.run(ordinary, &test).await;
+        let test = Record::new(source, 0, clock::wall_millis(), EventKind::HookTest.into());
         let runner = self.runner;
+        let mut runs = JoinSet::new();
+        for hook in self.find() {
+            // An ordinary hook may rely on never running twice at the same time.
+            let (mode, running) = match queue::mode_of(&hook) {
+                Mode::Once => (Mode::Once, Arc::clone(&self.queue(&hook).running)),
+                Mode::Retried | Mode::Test => (Mode::Test, Arc::default()),
+            };
+            let input = Input::of_event(&test, mode);
+            runs.spawn(async move {
+                let _running = running.lock().await;
+                let (run, _) = runner.run_one(&hook, &input, mode).await;
+                (hook, run)
+            });
+        }
         let results = self.results.clone();
         self.test.spawn(async move {
-            let runs = runner.run(retried, &test, Mode::Test).await;
+            let runs = runs.join_all().await;
             results.send_modify(|report| results::store(report, runs));
             question.answer(Reply::json(&*results.borrow()), Then::Close);
         });
     }
 
-    async fn handle(&mut self, events: &[Arc<Record>], missed: u64, records: &Records) {
+    fn handle(&mut self, events: &[Arc<Record>], missed: u64, records: &Records) {
         if missed > 0 {
             tell_of(
                 Level::Warning,
@@ -240,28 +247,29 @@ impl Hooks {
                 &format_args!("Hooks are too slow: skipped {missed} events"),
             );
         }
-        for record in events.iter().filter(|one| one.event.kind.runs_hooks()) {
-            let mut hooks = self.find();
-            if let Some(index) = mail::position(&hooks) {
-                hooks.remove(index);
-            }
-            if hooks.is_empty() {
-                // The directory is not searched again for each of the events that arrive together.
-                records.pause_hooks();
-                break;
-            }
-            let (retried, ordinary) = by_retries(hooks);
-            for hook in retried {
-                let start = |hook: &PathBuf| {
-                    Queue::start(hook.clone(), self.owner, self.runner, self.results.clone())
-                };
-                self.queues
-                    .entry(hook)
-                    .or_insert_with_key(start)
-                    .push(record);
-            }
-            self.run(ordinary, record).await;
+        let events = events.iter().filter(|one| one.event.kind.runs_hooks());
+        if events.clone().next().is_none() {
+            return;
         }
+        let mut hooks = self.find();
+        if let Some(index) = mail::position(&hooks) {
+            hooks.remove(index);
+        }
+        if hooks.is_empty() {
+            records.pause_hooks();
+        }
+        for hook in hooks {
+            let queue = self.queue(&hook);
+            for record in events.clone() {
+                queue.push(record);
+            }
+        }
+    }
+
+    /// Returns the queue of a hook, and starts it if necessary.
+    fn queue(&mut self, hook: &Path) -> &Queue {
+        let start = || Queue::start(hook.into(), self.owner, self.runner, self.results.clone());
+        self.queues.entry(hook.into()).or_insert_with(start)
     }
 
     /// Returns the hooks, and forgets those that were removed.
@@ -270,16 +278,11 @@ impl Hooks {
         let refused = found.refused.iter().map(ToString::to_string);
         self.log_once(Level::Error, refused.collect());
         self.log_once(Level::Info, found.skipped);
-        self.queues.retain(|hook, _| found.hooks.contains(hook));
+        self.queues
+            .retain(|hook, queue| found.hooks.contains(hook) && queue.mode == queue::mode_of(hook));
         self.results
             .send_modify(|report| results::retain(report, &found.hooks));
         found.hooks
-    }
-
-    async fn run(&self, hooks: Vec<PathBuf>, record: &Arc<Record>) {
-        let runs = self.runner.run(hooks, record, Mode::Once).await;
-        self.results
-            .send_modify(|report| results::store(report, runs));
     }
 
     fn log_once(&mut self, level: Level, texts: Vec<String>) {
@@ -289,13 +292,6 @@ impl Hooks {
             }
         }
     }
-}
-
-/// Returns the hooks that ask for retries, and the ordinary ones.
-fn by_retries(hooks: Vec<PathBuf>) -> (Vec<PathBuf>, Vec<PathBuf>) {
-    hooks
-        .into_iter()
-        .partition(|hook| retry::is_wanted_by(hook))
 }
 
 /// Required owner of the hooks: root.

@@ -7,12 +7,10 @@ use crate::report::HookRun;
 use rustix::process::Signal;
 use std::io;
 use std::os::unix::process::CommandExt as _;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::{ChildStdout, Command, ExitStatus, Stdio};
-use std::sync::Arc;
 use std::time::Duration;
 use tokio::signal::unix::{SignalKind, signal};
-use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 /// The rules for one run of a hook.
@@ -20,7 +18,7 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 pub(super) enum Mode {
     /// An ordinary hook.
     Once,
-    /// A hook that asks for retries. It has more time, because no other hook waits for it.
+    /// A hook that asks for retries. It has more time, because it typically waits for a server.
     Retried,
     /// Such a hook in `test-hooks`, which shows its first result and its output.
     Test,
@@ -76,27 +74,6 @@ pub(super) struct Runner {
 impl Runner {
     pub(super) const fn new(account: Option<(u32, u32)>, patience: Duration) -> Self {
         Self { account, patience }
-    }
-
-    /// Runs all hooks for an event in parallel and waits for the last one. Returns how each has
-    /// ended.
-    pub(super) async fn run(
-        self,
-        hooks: Vec<PathBuf>,
-        record: &Arc<Record>,
-        mode: Mode,
-    ) -> Vec<(PathBuf, HookRun)> {
-        let mut running = JoinSet::new();
-        for hook in hooks {
-            let record = Arc::clone(record);
-            running.spawn(async move {
-                let (run, _) = self
-                    .run_one(&hook, &Input::of_event(&record, mode), mode)
-                    .await;
-                (hook, run)
-            });
-        }
-        running.join_all().await
     }
 
     pub(super) async fn run_one(

@@ -391,6 +391,21 @@ fn slow_retried_hook_does_not_delay_others() {
 }
 
 #[test]
+fn hanging_hook_does_not_delay_others() {
+    let folder = Folder::new();
+    // It ends only when the other hook has got the last event.
+    folder.add("hang", 0o755, "until grep -qs 3 $OUT; do sleep 0.05; done");
+    folder.add("pager", 0o755, "echo $COROSYNC_EVENT_NODE >> $OUT");
+    serve_during(&folder.hooks(), LONG, async |feed| {
+        for node in 1..=3 {
+            feed.publish(vote(node));
+        }
+        folder.shows("3").await;
+    });
+    assert_eq!(folder.out(), "1\n2\n3\n");
+}
+
+#[test]
 fn deferred_alarm_precedes_its_all_clear() {
     let folder = Folder::new();
     // The alarm also fails at the retry that the all-clear causes.

@@ -156,7 +156,7 @@ impl<'a> Case<'a> {
 }
 
 pub(super) fn denies_vote(server: &BackingServer) -> bool {
-    server.counts && server.vote == Vote::Nack && server.is_connected()
+    server.counts && server.vote == Vote::Nack && server.is_connected() && !server.link.vote_expired
 }
 
 pub(super) const fn is_slow(server: &BackingServer) -> bool {

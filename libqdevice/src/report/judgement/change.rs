@@ -54,7 +54,10 @@ impl Case<'_> {
         let state = if old == new {
             let uncounted = self.hosts(|one| !one.counts && change.servers.contains(&one.host));
             let other = if uncounted.is_empty() { new } else { uncounted };
-            format!("The vote from {other} is being ignored, because its CA has changed")
+            format!(
+                "The vote from {other} is being ignored, because it has a new CA or has turned TLS \
+                 on or off"
+            )
         } else if self.reaches_agreed() {
             format!("The nodes are still using {old}, although corosync.conf specifies {new}")
         } else {

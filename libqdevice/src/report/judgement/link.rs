@@ -1,6 +1,7 @@
 //! Advice for servers that are not connected, or that reply too late.
 
 use super::case::{Case, Words, is_slow};
+use super::exclusion::{Exclusion, RENAME_CLUSTER};
 use crate::report::code::Code;
 use crate::report::device::{BackingServer, FailureCause, LinkFailure};
 use crate::report::fix::{Fix, Step, by_hand};
@@ -71,6 +72,11 @@ impl Case<'_> {
         let has_failed = |one: &BackingServer| matches(one) && !is_released(one);
         let is_fault = self.servers.iter().any(has_failed);
         let matches = |one: &BackingServer| has_failed(one) || !is_fault && matches(one);
+        // An arbiter that excludes this node is running, so the advice below does not fit it.
+        let mut lost = self.servers.iter().filter(|one| matches(one));
+        if let Some(exclusion) = lost.find_map(|one| Exclusion::by(one, &self.report.cluster)) {
+            return Words::new(exclusion.code(), exclusion.text(), exclusion.fix());
+        }
         let first = self.servers.iter().find(|one| matches(one));
         let first_host = first.map_or("", |one| &one.host);
         let hosts = self.hosts(matches);
@@ -104,7 +110,7 @@ impl Case<'_> {
                     "run corosync-qdevice-tool doctor to check the certificates of this node and the arbiter",
                 ),
             },
-            Some(FailureCause::Tls | FailureCause::Unknown) | None => Words {
+            Some(_) | None => Words {
                 code: unexplained,
                 text: not_connected,
                 remedy: by_hand(format!(
@@ -146,8 +152,3 @@ pub fn same_on_all_nodes(key: &str) -> Fix {
         format!("set quorum.device.net.{key} to the same value in corosync.conf on all nodes");
     by_hand(edit).then([Step::Reload, Step::RestartDaemons])
 }
-
-/// Fix for two clusters with one name.
-pub const RENAME_CLUSTER: &str = "if these are two separate clusters, stop one of them on all its nodes, change cluster_name in \
-    its corosync.conf, and start it again. Next, run corosync-qnetd-tool token NEW_NAME on the arbiter host, then run the \
-    printed command on every node of that cluster";

@@ -1,14 +1,15 @@
 //! Judges the health of a node from its report, which may come from an older daemon.
 //!
 //! `rules` has the table from which `diagnosis` derives the problems of a node. `wording`, `link`,
-//! `change`, `agreement` and `forced` then put the most urgent one into words. `cluster` has the
-//! table for an arbiter's view of a cluster.
+//! `exclusion`, `change`, `agreement` and `forced` then put the most urgent one into words.
+//! `cluster` has the table for an arbiter's view of a cluster.
 
 mod agreement;
 mod case;
 mod change;
 mod cluster;
 mod diagnosis;
+mod exclusion;
 mod forced;
 mod link;
 mod rules;
@@ -17,8 +18,9 @@ mod wording;
 
 pub use cluster::{ClusterDiagnosis, cluster_condition};
 pub(crate) use diagnosis::Diagnosis;
+pub use exclusion::{Exclusion, RENAME_CLUSTER, rename_otherwise};
 pub(crate) use link::RELEASED_VOTE;
-pub use link::{RENAME_CLUSTER, same_on_all_nodes};
+pub use link::same_on_all_nodes;
 pub use stale_votes::without_stale_votes;
 pub use wording::{BROKEN_LINK_FIX, CANCEL_WAIT, apart_fix};
 

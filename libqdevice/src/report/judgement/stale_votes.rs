@@ -1,6 +1,6 @@
 //! Tells a vote that a member really gets from one that votequorum merely still shows.
 
-use crate::base::NodeId;
+use crate::base::{NodeId, NodeState};
 use crate::report::device::DeviceReport;
 use crate::report::quorum::QuorumView;
 
@@ -15,10 +15,15 @@ pub fn without_stale_votes(report: &DeviceReport, votequorum: &QuorumView) -> Qu
     let longest = report.sync_timeout_ms.max(2 * report.timeout_ms) + ring_time;
     // A silent arbiter cannot report that the member has returned.
     let is_outdated = report.reaches_arbiters() && !report.hears_arbiters();
+    // Each new ring waits for a dead daemon again, and shows its old vote in the meantime.
+    let is_forming = report
+        .quorum_nodes
+        .iter()
+        .any(|node| node.state == Some(NodeState::Dead) && report.membership.contains(&node.id));
     let is_stale = |node: NodeId| {
         if let Some(apart) = report.apart.iter().find(|one| one.node == node) {
             let age = report.heading.at_ms.0.saturating_sub(apart.since_ms.0);
-            return age <= longest || is_outdated;
+            return age <= longest || is_outdated || is_forming;
         }
         let active = report.servers.iter().filter(|one| one.counts);
         let lost = active

@@ -173,8 +173,8 @@ impl Case<'_> {
             );
             Words::new(Code::NoQuorum, text, self.start_absent())
         } else {
-            let text = format!("This node has the vote, but {}", self.down());
-            Words::new(Code::NoQuorum, text, self.start_absent())
+            // corosync may have rejected the vote, because it is already forming another ring.
+            Words::new(Code::NoQuorum, sentence(&self.down()), self.start_absent())
         }
     }
 

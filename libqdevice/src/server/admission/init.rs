@@ -1,7 +1,7 @@
 //! Validates INIT and builds the reply.
 
 use crate::base::{Algorithm, ClusterName, Millis};
-use crate::server::cluster::{Candidate, lists_option, lists_relay, server_id_for};
+use crate::server::cluster::{Candidate, lists_option, lists_relay};
 use crate::server::connections::Connections;
 use crate::server::context::Turn;
 use crate::server::{PeerId, Refusal, ServerConfig};
@@ -20,6 +20,7 @@ use std::sync::Arc;
 pub(in crate::server) fn check_init<'a>(
     id: PeerId,
     request: &'a Init,
+    server_id: Option<u64>,
     connections: &mut Connections,
     turn: &Turn<'_>,
 ) -> Result<(ClusterName, Candidate<'a>), Refusal> {
@@ -74,6 +75,7 @@ pub(in crate::server) fn check_init<'a>(
         heartbeat,
         algorithm,
         tie_breaker,
+        server_id,
         init: request,
     };
     Ok((name, candidate))
@@ -88,6 +90,7 @@ fn wire_size(bytes: impl TryInto<u32>) -> u32 {
 pub(in crate::server) fn init_reply(
     request: &Init,
     result: Result<(), Refusal>,
+    server_id: Option<u64>,
     config: &ServerConfig,
 ) -> InitReply {
     let mut reply = InitReply {
@@ -98,7 +101,7 @@ pub(in crate::server) fn init_reply(
         max_request_size: Some(wire_size(config.settings.max_client_receive_size)),
         max_reply_size: Some(wire_size(config.settings.max_client_send_size)),
         supported_algorithms: Some(Algorithm::ALL.map(algorithm_number).to_vec()),
-        server_id: server_id_for(request, config),
+        server_id,
         run: None,
     };
     if request.supported_messages.is_some() {

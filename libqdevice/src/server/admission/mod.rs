@@ -9,7 +9,7 @@ use super::connections::Connection;
 use super::context::Turn;
 use super::refusal::Fault;
 use super::{Cause, ClientInfo, Notice, PeerId, Protection, Refusal};
-use crate::base::{ClusterName, Fingerprint, TlsSupport};
+use crate::base::{ClusterName, Fingerprint, TlsMismatch, TlsSupport};
 use crate::wire::{Message, MsgType, PreInit, PreInitReply};
 use std::collections::BTreeSet;
 
@@ -103,6 +103,16 @@ pub(super) fn on_preinit(
         return Err(Refusal::LongName);
     }
     connection.on_named(name);
+    match request.tls {
+        Some(tls) => {
+            if let Some(mismatch) = TlsMismatch::of(turn.config.tls, tls, request.has_verified) {
+                let client = connection.client_before_admission();
+                turn.tell(Notice::TlsDiffers(client, mismatch));
+            }
+        }
+        None if turn.config.tls != TlsSupport::Supported => connection.on_possible_mismatch(),
+        None => {}
+    }
     let reply = PreInitReply {
         seq: request.seq,
         tls: Some(turn.config.tls),

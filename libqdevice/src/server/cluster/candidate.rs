@@ -1,6 +1,6 @@
 //! A client that asks to join a cluster, and the extensions that it supports.
 
-use crate::base::{Algorithm, Millis, NodeId, RingId, TieBreaker};
+use crate::base::{Algorithm, Millis, NodeId, RingAddresses, RingId, TieBreaker};
 use crate::server::{PeerId, Protection, ServerConfig};
 use crate::vote::guard::{ClientKind, FirstNode};
 use crate::wire::{Init, LeaseUpdate, MsgType, OptType};
@@ -17,6 +17,8 @@ pub(in crate::server) struct Candidate<'a> {
     pub(in crate::server) heartbeat: Millis,
     pub(in crate::server) algorithm: Algorithm,
     pub(in crate::server) tie_breaker: TieBreaker,
+    /// Id of this server for the client, if it supports one.
+    pub(in crate::server) server_id: Option<u64>,
     /// The message, for its optional parts.
     pub(in crate::server) init: &'a Init,
 }
@@ -30,6 +32,11 @@ impl Candidate<'_> {
             heartbeat: self.heartbeat,
             all_have_leases: self.init.lease == Some(LeaseUpdate::OnAllNodes),
         }
+    }
+
+    /// Returns the ring addresses of the client's cluster. `None` if it has sent none.
+    pub(in crate::server) fn ring_addresses(&self) -> Option<&RingAddresses> {
+        self.init.profile.as_ref()?.ring_addresses()
     }
 
     pub(super) fn kind(&self) -> ClientKind {
@@ -56,9 +63,13 @@ pub(in crate::server) fn lists_relay(init: &Init) -> bool {
 }
 
 /// Returns the id of this server, if the client supports it and the server waits for leases.
-pub(in crate::server) fn server_id_for(init: &Init, config: &ServerConfig) -> Option<u64> {
+pub(in crate::server) fn server_id_for(
+    init: &Init,
+    config: &ServerConfig,
+    is_anonymous: bool,
+) -> Option<u64> {
     if config.waits_for_lost_nodes() && lists_option(init, OptType::ServerId) {
-        config.id
+        config.id_for(is_anonymous)
     } else {
         None
     }

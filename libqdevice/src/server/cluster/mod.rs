@@ -124,7 +124,7 @@ impl Cluster {
             ring: candidate.ring,
             ..Member::default()
         };
-        let session = Session::new(candidate, turn.config);
+        let session = Session::new(candidate);
         self.guard
             .on_connect(node, candidate.kind(), candidate.heartbeat);
         self.members.insert(node, Box::new(member));
@@ -296,6 +296,31 @@ impl Cluster {
         self.sessions
             .iter()
             .map(|(&node, session)| (node, session.as_ref()))
+    }
+
+    pub(super) fn session(&self, node: NodeId) -> Option<&Session> {
+        self.sessions.get(&node).map(Box::as_ref)
+    }
+
+    /// Whether the nodes have shown the cluster's certificate. Either all of them have or none has,
+    /// because a verified node displaces the others.
+    pub(super) fn is_verified(&self) -> bool {
+        self.sessions
+            .first_key_value()
+            .is_some_and(|(_, session)| session.protection == Protection::Verified)
+    }
+
+    /// Whether all configured nodes are connected and in one partition. They then do not need the
+    /// vote.
+    pub(super) fn is_complete(&self) -> bool {
+        self.members.values().all(|member| {
+            let configured = member.config.ids();
+            !configured.is_empty()
+                && configured.is_subset(member.membership.ids())
+                && configured
+                    .iter()
+                    .all(|node| self.members.contains_key(node))
+        })
     }
 
     pub(super) fn peer_of(&self, node: NodeId) -> Option<PeerId> {

@@ -5,8 +5,8 @@
 
 use super::candidate::{Candidate, lists_relay};
 use crate::base::{Millis, NodeId, Time};
+use crate::server::PeerId;
 use crate::server::context::Turn;
-use crate::server::{Action, PeerId, Protection, ServerConfig};
 use crate::wire::{Announcement, Init, MAX_TEXT, Message, Relay};
 use std::collections::BTreeMap;
 
@@ -20,7 +20,6 @@ pub(in crate::server) struct ClusterRelay {
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 struct Node {
     peer: PeerId,
-    protection: Protection,
     /// `None` if the node does not support the relay.
     speaker: Option<Box<Speaker>>,
 }
@@ -65,7 +64,6 @@ impl ClusterRelay {
     pub(super) fn add(&mut self, candidate: &Candidate<'_>) {
         let mut node = Node {
             peer: candidate.peer,
-            protection: candidate.protection,
             speaker: None,
         };
         if lists_relay(candidate.init) {
@@ -129,15 +127,15 @@ impl ClusterRelay {
 
     /// Passes the texts of all other nodes to a new one. If it does not support the relay, tells
     /// that to the others.
-    pub(in crate::server) fn introduce(&self, id: NodeId, turn: &mut Turn<'_>) {
+    pub(in crate::server) fn introduce(&self, id: NodeId, identity: u64, turn: &mut Turn<'_>) {
         let Some(new) = self.nodes.get(&id) else {
             return;
         };
         if new.speaker.is_none() {
             return self.tell_others(id, None, turn);
         }
-        turn.send(new.peer, identity_message(turn.config));
-        for (other_id, other) in self.equally_protected(id) {
+        turn.send(new.peer, identity_message(identity));
+        for (other_id, other) in self.others(id) {
             match &other.speaker {
                 None => turn.send(new.peer, text_message(other_id, None)),
                 // That node has just connected, and its first text follows.
@@ -169,33 +167,35 @@ impl ClusterRelay {
         }
     }
 
-    pub(in crate::server) fn send_identity(&self, config: &ServerConfig, out: &mut Vec<Action>) {
-        for node in self.nodes.values().filter(|node| node.speaker.is_some()) {
-            out.push(Action::Send {
-                peer: node.peer,
-                message: identity_message(config),
-            });
-        }
+    /// Whether all connected nodes support the relay.
+    pub(in crate::server) fn reaches_all(&self) -> bool {
+        self.nodes.values().all(|node| node.speaker.is_some())
+    }
+
+    /// Returns the messages that tell the nodes the server's identity.
+    pub(in crate::server) fn identity_messages(
+        &self,
+        identity: u64,
+    ) -> impl Iterator<Item = (PeerId, Message)> {
+        self.nodes
+            .values()
+            .filter(|node| node.speaker.is_some())
+            .map(move |node| (node.peer, identity_message(identity)))
     }
 
     fn tell_others(&self, from: NodeId, text: Option<&[u8]>, turn: &mut Turn<'_>) {
-        for (_, other) in self.equally_protected(from) {
+        for (_, other) in self.others(from) {
             if other.speaker.is_some() {
                 turn.send(other.peer, text_message(from, text));
             }
         }
     }
 
-    /// Returns the other nodes that may hear this one. With less protection, anybody could talk to
-    /// nodes that have certificates.
-    fn equally_protected(&self, id: NodeId) -> impl Iterator<Item = (NodeId, &Node)> {
-        let protection = self.nodes.get(&id).map(|node| node.protection);
+    fn others(&self, id: NodeId) -> impl Iterator<Item = (NodeId, &Node)> {
         self.nodes
             .iter()
             .map(|(&other_id, other)| (other_id, other.as_ref()))
-            .filter(move |(other_id, other)| {
-                *other_id != id && Some(other.protection) == protection
-            })
+            .filter(move |(other_id, _)| *other_id != id)
     }
 
     /// Returns the nodes that count other arbiters than this one, with the lowest id first.
@@ -254,9 +254,9 @@ impl ClusterRelay {
     }
 }
 
-fn identity_message(config: &ServerConfig) -> Message {
+fn identity_message(identity: u64) -> Message {
     Message::Relay(Relay {
-        server: Some(config.identity_number()),
+        server: Some(identity),
         ..Relay::default()
     })
 }

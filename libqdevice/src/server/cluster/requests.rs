@@ -230,6 +230,9 @@ impl Cluster {
             guards.on_longest_heartbeat(turn.now, &mut self.guard, longest);
             self.update_blocking_grant(turn);
         }
+        if let (Some(profile), Some(session)) = (relay.profile, self.sessions.get_mut(&node)) {
+            session.profile = Some(Box::new(profile));
+        }
         if let Some(text) = relay.text {
             self.relay.on_text(node, &text, turn);
         }

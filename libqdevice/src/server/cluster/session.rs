@@ -1,6 +1,7 @@
-use super::candidate::{Candidate, server_id_for};
-use crate::base::{Diagnostic, Heuristics, Vote};
-use crate::server::{PeerId, Protection, ServerConfig};
+use super::candidate::{Candidate, lists_option};
+use crate::base::{Diagnostic, Heuristics, NodeProfile, RingAddresses, Vote};
+use crate::server::{PeerId, Protection};
+use crate::wire::OptType;
 use std::sync::Arc;
 
 /// State of an admitted client, besides the reports that the algorithm judges.
@@ -13,6 +14,10 @@ pub(in crate::server) struct Session {
     pub(super) protection: Protection,
     /// Id of this server for pushed votes, if the client supports it.
     pub(super) server_id: Option<u64>,
+    /// Whether the client supports any extension of the protocol, unlike a C node.
+    is_extended: bool,
+    /// Latest profile of the client. Boxed, because C nodes have none.
+    pub(super) profile: Option<Box<NodeProfile>>,
     pub(super) shown: Shown,
     pub(super) farewells: Diagnostic<Farewells>,
 }
@@ -47,12 +52,15 @@ pub(in crate::server) struct LastVotes {
 }
 
 impl Session {
-    pub(super) fn new(candidate: &Candidate<'_>, config: &ServerConfig) -> Self {
+    pub(super) fn new(candidate: &Candidate<'_>) -> Self {
+        let init = candidate.init;
         Self {
             peer: candidate.peer,
             address: Arc::clone(&candidate.address),
             protection: candidate.protection,
-            server_id: server_id_for(candidate.init, config),
+            server_id: candidate.server_id,
+            is_extended: init.profile.is_some() || lists_option(init, OptType::ServerId),
+            profile: init.profile.clone().map(Box::new),
             shown: Shown::default(),
             farewells: Diagnostic::default(),
         }
@@ -64,6 +72,19 @@ impl Session {
 
     pub(in crate::server) const fn protection(&self) -> Protection {
         self.protection
+    }
+
+    pub(in crate::server) const fn is_extended(&self) -> bool {
+        self.is_extended
+    }
+
+    pub(in crate::server) fn profile(&self) -> Option<&NodeProfile> {
+        self.profile.as_deref()
+    }
+
+    /// Returns the ring addresses of the client's cluster. `None` if it has sent none.
+    pub(in crate::server) fn ring_addresses(&self) -> Option<&RingAddresses> {
+        self.profile()?.ring_addresses()
     }
 
     pub(in crate::server) const fn shown(&self) -> Shown {

@@ -21,6 +21,9 @@ pub(in crate::server) struct Connection {
     has_lease: bool,
     tls: Tls,
     stage: Stage,
+    /// Whether the client's last message was a PREINIT without its TLS setting, and some settings
+    /// do not work with this server.
+    may_mismatch: Diagnostic<bool>,
     /// Start of the connection.
     since: Diagnostic<Time>,
     end: Diagnostic<DisconnectReason>,
@@ -49,6 +52,7 @@ impl Connection {
             has_lease: false,
             tls: Tls::Plain,
             stage: Stage::New,
+            may_mismatch: Diagnostic::default(),
             since: Diagnostic::new(now),
             end: Diagnostic::new(DisconnectReason::Closed),
         }
@@ -96,6 +100,14 @@ impl Connection {
     pub(in crate::server) fn on_named(&mut self, cluster: ClusterName) {
         debug_assert!(self.is_new());
         self.stage = Stage::Named(cluster);
+    }
+
+    pub(in crate::server) fn on_possible_mismatch(&mut self) {
+        *self.may_mismatch = true;
+    }
+
+    pub(in crate::server) fn may_mismatch(&self) -> bool {
+        *self.may_mismatch
     }
 
     pub(in crate::server) fn on_admitted(&mut self, cluster: ClusterId, node: NodeId) {
@@ -167,9 +179,10 @@ impl Connection {
     }
 
     /// Postpones the timeout after a message.
-    pub(in crate::server) const fn on_heard(&mut self, now: Time) {
+    pub(in crate::server) fn on_heard(&mut self, now: Time) {
         self.contact.last_heard = now;
         self.is_probed = false;
+        *self.may_mismatch = false;
     }
 
     pub(super) const fn replace_heartbeat(&mut self, heartbeat: Millis) -> Millis {

@@ -26,6 +26,12 @@ impl Notice {
                 let reason = RejectReason::TlsFailed.word();
                 (Level::Error, failure(of_client(client), reason, Some(text)))
             }
+            Self::TlsDiffers(client, _) => {
+                (Level::Error, failure(of_client(client), TLS_DIFFERS, None))
+            }
+            Self::LeftAfterGreeting(client, _) => {
+                (Level::Notice, failure(of_client(client), TLS_DIFFERS, None))
+            }
             Self::JoinRefused(client, text) => {
                 let reason = RejectReason::JoinRefused.word();
                 (
@@ -169,7 +175,12 @@ fn dropped(client: &ClientInfo, cause: Cause) -> Facts<'_> {
     } else {
         None
     };
-    let facts = failure(of_client(client), cause.key(), detail);
+    let reason = if let Cause::Excluded(refusal) = cause {
+        refusal.code().word()
+    } else {
+        cause.key()
+    };
+    let facts = failure(of_client(client), reason, detail);
     // An admitted node cannot cause these often.
     let is_rare = matches!(cause, Cause::Silent(_) | Cause::Revoked | Cause::Asked);
     if client.node.is_some() && is_rare {
@@ -185,12 +196,14 @@ const fn level(cause: Cause) -> Level {
         | Cause::NoTls
         | Cause::NoCertificate
         | Cause::WrongCertificate
-        | Cause::Revoked => Level::Error,
+        | Cause::Revoked
+        | Cause::Excluded(_) => Level::Error,
         Cause::Silent(_) | Cause::OtherProtocol { .. } | Cause::Asked => Level::Warning,
     }
 }
 
 const HELD_UP: &str = "held-up";
+const TLS_DIFFERS: &str = "tls-differs";
 
 #[cfg(test)]
 mod tests {

@@ -1,6 +1,6 @@
 use crate::base::{
     AboutNode, Algorithm, Change, ClusterName, DisconnectReason, Heuristics, NodeId, NodeName,
-    NodeNames, Quorate, RingId, TieBreaker, Trigger, Vote, VoteReason,
+    NodeNames, Quorate, RingId, TieBreaker, TlsMismatch, TlsSupport, Trigger, Vote, VoteReason,
 };
 use crate::server::{Cause, Protection, Refusal};
 use crate::vote::Finding;
@@ -93,6 +93,13 @@ pub enum Notice {
     Dropped(ClientInfo, Cause),
     #[error("TLS handshake failed: {1}. Disconnecting client {0}")]
     TlsFailed(ClientInfo, String),
+    /// A node has stated a TLS setting with which it cannot use this server.
+    #[error("Client {} cannot connect. {}. Fix: {}", .0, .1, .1.fix())]
+    TlsDiffers(ClientInfo, TlsMismatch),
+    /// A client that states no TLS setting, such as a C node, has left when it learnt that of the
+    /// server. A trial connection looks the same, so this is not a failure.
+    #[error("Client {} closed the connection when it learnt that {}", .0, greeting_text(*.1))]
+    LeftAfterGreeting(ClientInfo, TlsSupport),
     #[error("Node {host} at {address} has joined cluster {cluster} with a token")]
     Enrolled {
         address: Arc<str>,
@@ -196,6 +203,7 @@ impl Notice {
             Self::Malformed(_, malformed) => Some(malformed_text(*malformed)),
             Self::Dropped(_, cause) => Some(cause.to_string()),
             Self::TlsFailed(_, reason) => Some(format!("TLS handshake failed: {reason}")),
+            Self::TlsDiffers(_, mismatch) => Some(mismatch.to_string()),
             Self::JoinRefused(_, reason) => Some(format!("cannot join with a token: {reason}")),
             Self::Connected { .. }
             | Self::Enrolled { .. }
@@ -203,6 +211,7 @@ impl Notice {
             | Self::TestAlgorithm(_)
             | Self::Left { .. }
             | Self::Tested(_)
+            | Self::LeftAfterGreeting(..)
             | Self::GoingDown
             | Self::Unprotected(..)
             | Self::Reported { .. }
@@ -260,11 +269,21 @@ fn malformed_text(malformed: Malformed) -> String {
     }
 }
 
+const fn greeting_text(tls: TlsSupport) -> &'static str {
+    match tls {
+        TlsSupport::Required => "the arbiter is running with -s req, as a node with tls: off does",
+        TlsSupport::Unsupported => {
+            "the arbiter is running with -s off, as a node with tls: required does"
+        }
+        TlsSupport::Supported => "the arbiter is running with -s on",
+    }
+}
+
 const fn protection_text(protection: Protection) -> &'static str {
     match protection {
         Protection::Plain => {
-            "does not use TLS: anyone on the network can read and forge its votes. To reject such clients, \
-             start corosync-qnetd with -s req"
+            "does not use TLS: anyone on the network can read and forge its votes. To protect the cluster, \
+             run corosync-qnetd-tool token CLUSTER --add, then run the printed command on every node"
         }
         Protection::Encrypted => {
             "uses TLS without a verified certificate: its identity is unknown. To reject such clients, \

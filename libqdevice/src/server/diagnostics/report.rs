@@ -113,7 +113,7 @@ impl Server {
         })
     }
 
-    /// Returns the text of `corosync-qnetd-tool --security`.
+    /// Returns the text of `corosync-qnetd-tool security`.
     pub fn security(&self) -> Vec<u8> {
         let report = self.server_report(Heading::of("qnetd-status", Moment::default()));
         let clusters = self.parts.clusters.iter().map(|cluster| {

@@ -39,7 +39,7 @@ pub fn list_text(clusters: &[ClusterReport], verbosity: Verbosity) -> Vec<u8> {
     text
 }
 
-/// Returns the text of `corosync-qnetd-tool --security`. It lists the clusters with unprotected
+/// Returns the text of `corosync-qnetd-tool security`. It lists the clusters with unprotected
 /// clients.
 pub(super) fn security_text<'a>(
     report: &ServerReport,
@@ -385,6 +385,7 @@ mod tests {
         let preinit = crate::wire::PreInit {
             seq: None,
             cluster: Some(name),
+            ..crate::wire::PreInit::default()
         };
         bench.send(1, Message::PreInit(preinit));
         bench.send(1, Message::Init(crate::server::fixture::init(1)));

@@ -3,15 +3,12 @@
 use super::Parts;
 use crate::base::{Change, NodeId, Time};
 use crate::server::admission;
-use crate::server::cluster::{Request, lists_option, lists_relay};
+use crate::server::cluster::Request;
 use crate::server::clusters::ClusterId;
 use crate::server::context::Turn;
 use crate::server::refusal::Fault;
 use crate::server::{Cause, Notice, PeerId, Refusal};
-use crate::vote::guard::ConnectionEnd;
-use crate::wire::{
-    Init, Malformed, Message, MsgType, OptType, Options, Relay, ReplyErrorCode, ServerError,
-};
+use crate::wire::{Malformed, Message, MsgType, Options, ReplyErrorCode, ServerError};
 
 impl Parts {
     pub(super) fn on_received(
@@ -39,7 +36,7 @@ impl Parts {
         }
     }
 
-    fn supports_relay(&self, id: PeerId) -> bool {
+    pub(super) fn supports_relay(&self, id: PeerId) -> bool {
         self.cluster_of(id)
             .is_some_and(|(cluster, node)| cluster.relay().is_supported_by(node))
     }
@@ -60,7 +57,7 @@ impl Parts {
 
     /// Notes that the process behind a connection has spoken. If it was silent, its ring may be
     /// about to merge.
-    fn expect_merge_after_silence(&mut self, now: Time, id: PeerId) {
+    pub(super) fn expect_merge_after_silence(&mut self, now: Time, id: PeerId) {
         let Some(connection) = self.connections.get(id) else {
             return;
         };
@@ -127,9 +124,15 @@ impl Parts {
         turn: &mut Turn<'_>,
     ) -> Result<(), Fault> {
         let (cluster, node) = self.admitted_sender(id, kind, turn)?;
+        let has_profile = matches!(&request, Request::Relay(relay) if relay.profile.is_some());
         let result = self.clusters.change(cluster, |cluster| {
             cluster.on_request(node, request, &mut self.guards, turn)
         });
+        if has_profile {
+            self.register(cluster, node, turn);
+        } else if kind == MsgType::NodeList {
+            self.reveal_identity(cluster, turn);
+        }
         Ok(result.ok_or(Refusal::BeforeInit(kind))??)
     }
 
@@ -151,98 +154,6 @@ impl Parts {
             .change(cluster, |cluster| cluster.on_options(node, &request));
         turn.send(id, Message::SetOptionReply(request));
         Ok(())
-    }
-
-    /// Handles INIT: the client requests admission.
-    ///
-    /// Always sends an INIT reply with the server's capabilities. A rejected client stays
-    /// connected.
-    fn on_init(&mut self, id: PeerId, request: &Init, turn: &mut Turn<'_>) {
-        let mut result = self.admit(id, request, turn);
-        // This refusal comes last: the request is valid otherwise.
-        if result == Err(Refusal::DuplicateNodeId) {
-            match self.holder_of_node_id(id, request, turn) {
-                Some(Holder::SameProcess(old)) => {
-                    self.expect_merge_after_silence(turn.now, old);
-                    turn.close(old);
-                    self.on_connection_end(old, ConnectionEnd::Broken, turn);
-                    result = self.admit(id, request, turn);
-                }
-                Some(Holder::OtherProcess(old)) => self.probe(old, turn),
-                None => {}
-            }
-        }
-        if let (Err(refusal), Some(client)) = (result, self.client(id)) {
-            // A tool asks in this way for the number of this process.
-            let is_test = request.node.is_none() && lists_relay(request);
-            // A node finds out in this way that two names lead to this server.
-            let cluster = client
-                .cluster
-                .as_ref()
-                .and_then(|name| self.clusters.named(name));
-            let is_second_name = refusal == Refusal::DuplicateNodeId
-                && cluster.is_some_and(|cluster| cluster.relay().is_second_name(request));
-            turn.tell(if is_test || is_second_name {
-                Notice::Tested(client)
-            } else {
-                Notice::Refused(client, refusal)
-            });
-        }
-        let reply = admission::init_reply(request, result, turn.config);
-        turn.send(id, Message::InitReply(reply));
-        if let (Ok(()), Some((cluster, node))) = (result, self.cluster_of(id)) {
-            cluster.relay().introduce(node, turn);
-        }
-    }
-
-    fn admit(&mut self, id: PeerId, request: &Init, turn: &mut Turn<'_>) -> Result<(), Refusal> {
-        let (name, candidate) = admission::check_init(id, request, &mut self.connections, turn)?;
-        let cluster = self
-            .clusters
-            .admit(&name, &candidate, &mut self.guards, turn)?;
-        if let Some(connection) = self.connections.get_mut(id) {
-            connection.on_admitted(cluster, candidate.node);
-        }
-        if turn.config.waits_for_lost_nodes() && lists_option(request, OptType::Lease) {
-            self.connections.on_lease(id);
-        }
-        if let Some(client) = self.client(id) {
-            self.admission
-                .warn_if_unprotected(&name, client, candidate.protection, turn);
-        }
-        Ok(())
-    }
-
-    /// Returns the other connection that has the node id which the client `id` asks for.
-    fn holder_of_node_id(&self, id: PeerId, request: &Init, turn: &Turn<'_>) -> Option<Holder> {
-        let connection = self.connections.get(id)?;
-        let cluster = self.clusters.named(connection.requested_cluster()?)?;
-        let node = request.node?;
-        let old = cluster.peer_of(node)?;
-        let protection = connection.protection(turn.config);
-        Some(
-            if cluster.is_return_of_node(node, request, connection.address(), protection) {
-                Holder::SameProcess(old)
-            } else {
-                Holder::OtherProcess(old)
-            },
-        )
-    }
-
-    /// Writes to the connection of a silent node, once.
-    ///
-    /// If the node has rebooted, its kernel answers with a reset. A running node ignores the
-    /// message. The protocol has no such message for a C node.
-    fn probe(&mut self, id: PeerId, turn: &mut Turn<'_>) {
-        if !self.supports_relay(id) {
-            return;
-        }
-        if let Some(connection) = self.connections.get_mut(id) {
-            if connection.has_missed_echo(turn.now) && !connection.is_probed() {
-                connection.on_probed();
-                turn.send(id, Message::Relay(Relay::default()));
-            }
-        }
     }
 
     /// Checks that the client may send requests. Returns its cluster and node id.
@@ -293,14 +204,6 @@ impl Parts {
         }
         turn.send(id, error_reply(seq, refusal.code()));
     }
-}
-
-/// Connection that already has the node id of a new client.
-enum Holder {
-    /// The client has left that connection, and the new one replaces it.
-    SameProcess(PeerId),
-    /// The client is a duplicate, unless its node has rebooted.
-    OtherProcess(PeerId),
 }
 
 fn error_reply(seq: Option<u32>, code: ReplyErrorCode) -> Message {

@@ -1,5 +1,6 @@
 //! The parts of the server, and the way of each event through them. [C: qnetd-instance.c]
 
+mod init;
 mod messages;
 
 use super::admission::Admission;
@@ -7,6 +8,7 @@ use super::cluster::Cluster;
 use super::clusters::Clusters;
 use super::connections::{Connection, Connections};
 use super::context::Turn;
+use super::registry::Registry;
 use super::{Cause, ClientCertificate, ClientInfo, Event, Notice, PeerId, QnetdSettings};
 use crate::base::{ClusterName, Fingerprint, NodeId, RingId, Trigger};
 use crate::vote::guard::{ConnectionEnd, GuardStore};
@@ -19,6 +21,7 @@ pub(super) struct Parts {
     pub(super) connections: Connections,
     pub(super) clusters: Clusters,
     pub(super) guards: GuardStore,
+    pub(super) registry: Registry,
 }
 
 impl Parts {
@@ -28,6 +31,7 @@ impl Parts {
             connections: Connections::new(settings),
             clusters: Clusters::default(),
             guards: GuardStore::new(settings.vote_handover, settings.heartbeat_interval_max),
+            registry: Registry::default(),
         }
     }
 
@@ -140,15 +144,21 @@ impl Parts {
             if cluster.relay().ask_for_take_over(turn) {
                 return;
             }
-            let peers: Vec<PeerId> = cluster
-                .sessions()
-                .map(|(_, session)| session.peer())
-                .collect();
-            for peer in peers {
-                self.disconnect(peer, Cause::Asked, turn);
-            }
         }
+        self.disconnect_cluster(&name, Cause::Asked, turn);
         self.guards.on_take_over(turn.now, name);
+    }
+
+    fn disconnect_cluster(&mut self, name: &ClusterName, cause: Cause, turn: &mut Turn<'_>) {
+        let sessions = self
+            .clusters
+            .named(name)
+            .into_iter()
+            .flat_map(Cluster::sessions);
+        let peers: Vec<PeerId> = sessions.map(|(_, session)| session.peer()).collect();
+        for peer in peers {
+            self.disconnect(peer, cause, turn);
+        }
     }
 
     /// Marks a client for disconnection. [`close_disconnected`](Self::close_disconnected) closes
@@ -175,6 +185,10 @@ impl Parts {
     }
 
     fn on_closed_by_client(&mut self, id: PeerId, turn: &mut Turn<'_>) {
+        if let Some(connection) = self.connections.get(id).filter(|one| one.may_mismatch()) {
+            let client = connection.client_before_admission();
+            turn.tell(Notice::LeftAfterGreeting(client, turn.config.tls));
+        }
         // The reset that answers a probe does not show that the node is dead: it has just returned.
         let end = if self.connections.get(id).is_some_and(Connection::is_probed) {
             ConnectionEnd::Broken
@@ -246,6 +260,7 @@ impl Parts {
         }
         *self = Self {
             admission: std::mem::take(&mut self.admission),
+            registry: std::mem::take(&mut self.registry),
             ..Self::new(&turn.config.settings)
         };
     }

@@ -28,6 +28,7 @@ fn preinit_rejects_unprintable_cluster_name() {
     let nameless = PreInit {
         seq: Some(1),
         cluster: None,
+        ..PreInit::default()
     };
     assert_eq!(
         bench.send(1, Message::PreInit(nameless)),
@@ -47,6 +48,7 @@ fn second_preinit_keeps_first_name() {
     let nameless = Message::PreInit(PreInit {
         seq: Some(1),
         cluster: None,
+        ..PreInit::default()
     });
     for again in [preinit("A"), preinit("B"), preinit("a\0b"), nameless] {
         assert_eq!(bench.send(1, again), error(1, Some(1), 8));

@@ -2,6 +2,7 @@
 
 mod admission;
 mod events;
+mod namesakes;
 mod notices;
 mod other_server;
 mod outage;
@@ -11,6 +12,7 @@ mod relay;
 mod reported_facts;
 mod requests;
 mod returning_node;
+mod tls_settings;
 mod vote_expiry;
 mod without_token;
 
@@ -42,4 +44,12 @@ fn with_tls(tls: TlsSupport) -> Bench {
         client_cert_required: true,
         ..ServerConfig::default()
     })
+}
+
+fn tls_up(peer: u64, shown: Option<&str>) -> Event {
+    let identity = shown.map(|name| identity_of(&[name.as_bytes()]));
+    Event::TlsUp {
+        peer: PeerId(peer),
+        identity,
+    }
 }

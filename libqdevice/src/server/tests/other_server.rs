@@ -135,6 +135,6 @@ fn id_follows_identity_only_if_it_was_the_same() {
 #[test]
 fn only_nodes_that_support_ids_get_one() {
     let config = server_with_id().server.config;
-    assert_eq!(server_id_for(&with_ids(1), &config), Some(5));
-    assert_eq!(server_id_for(&init(1), &config), None);
+    assert_eq!(server_id_for(&with_ids(1), &config, false), Some(5));
+    assert_eq!(server_id_for(&init(1), &config, false), None);
 }

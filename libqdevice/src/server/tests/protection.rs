@@ -2,14 +2,6 @@
 
 use super::*;
 
-fn tls_up(peer: u64, shown: Option<&str>) -> Event {
-    let identity = shown.map(|name| identity_of(&[name.as_bytes()]));
-    Event::TlsUp {
-        peer: PeerId(peer),
-        identity,
-    }
-}
-
 #[test]
 fn starttls_requires_preinit_and_plain_text() {
     let mut bench = with_tls(TlsSupport::Supported);
@@ -186,9 +178,9 @@ fn warnings(bench: &mut Bench, peer: u64, node: u32) -> Vec<String> {
 #[test]
 fn logs_unprotected_client_once_per_cluster() {
     let mut bench = with_tls(TlsSupport::Supported);
-    bench.connect_named(1, "K");
+    bench.connect_named(1, "M");
     bench.send(1, start_tls(2));
-    bench.handle(tls_up(1, Some("K")));
+    bench.handle(tls_up(1, Some("M")));
     assert_eq!(warnings(&mut bench, 1, 1), [""; 0]);
     bench.connect_named(2, "K");
     let text = warnings(&mut bench, 2, 2);
@@ -197,7 +189,7 @@ fn logs_unprotected_client_once_per_cluster() {
         text[0].starts_with("Client 192.0.2.1:2 (cluster K, node_id 2) does not use TLS: "),
         "{text:?}"
     );
-    assert!(text[0].contains("-s req"), "{text:?}");
+    assert!(text[0].contains("token CLUSTER --add"), "{text:?}");
     bench.connect_named(3, "K");
     assert_eq!(warnings(&mut bench, 3, 3), [""; 0]);
     bench.connect_named(4, "L");

@@ -89,7 +89,7 @@ fn limits_size_and_rate() {
 }
 
 #[test]
-fn relays_only_between_equally_protected() {
+fn plain_client_cannot_reach_verified_nodes() {
     let mut bench = Bench::with(ServerConfig {
         tls: TlsSupport::Supported,
         client_cert_required: true,
@@ -101,8 +101,8 @@ fn relays_only_between_equally_protected() {
         identity: Some(identity_of(&[b"K"])),
     });
     bench.send(1, Message::Init(relaying(1)));
-    assert_eq!(connect(&mut bench, 2, relaying(2)), [(2, first())]);
-    assert_eq!(connect(&mut bench, 3, init(3)), [(2, from(3, None))]);
+    assert_eq!(connect(&mut bench, 2, relaying(2)), []);
+    assert_eq!(connect(&mut bench, 3, init(3)), []);
     assert_eq!(relays(&bench.send(2, text(b"hello"))), []);
     assert_eq!(relays(&bench.send(1, text(b"hello"))), []);
 }
@@ -183,7 +183,7 @@ fn take_over_asks_node_with_other_arbiters() {
 
 #[test]
 fn sends_new_identity_to_nodes_with_relay() {
-    let (mut bench, mut out) = (Bench::new(), Vec::new());
+    let (mut bench, mut out) = (with_tls(TlsSupport::Supported), Vec::new());
     connect(&mut bench, 1, relaying(1));
     connect(&mut bench, 2, init(2));
     bench.server.set_identity(Some(6));

@@ -40,6 +40,8 @@ fn after(first: Arrival<'_>, second: Arrival<'_>) -> (bool, Option<u16>) {
 const NAT: &str = "192.0.2.1";
 const REPLACED: (bool, Option<u16>) = (true, Some(0));
 const DUPLICATE: (bool, Option<u16>) = (false, Some(17));
+/// The server closes the second connection without a reply.
+const EXCLUDED: (bool, Option<u16>) = (false, None);
 
 /// A firewall has reset the connection of node 1, and the server has not noticed it.
 #[test]
@@ -57,7 +59,7 @@ fn same_process_may_change_its_address() {
     let (first, other) = (|| from(NAT, Some(1), Some(7)), "198.51.100.1");
     assert_eq!(after(first(), from(other, Some(1), Some(7))), REPLACED);
     assert_eq!(after(first(), from(other, Some(1), Some(8))), DUPLICATE);
-    assert_eq!(after(first(), from(other, None, Some(7))), DUPLICATE);
+    assert_eq!(after(first(), from(other, None, Some(7))), EXCLUDED);
     let older = |host| from(host, Some(1), None);
     assert_eq!(after(older(NAT), older(other)), DUPLICATE);
 }
@@ -78,7 +80,7 @@ fn refused_init_keeps_old_connection() {
 #[test]
 fn returning_node_needs_same_protection() {
     let with = |certificate| (NAT, certificate, named("a"));
-    assert_eq!(after(with(Some(1)), with(None)), DUPLICATE);
+    assert_eq!(after(with(Some(1)), with(None)), EXCLUDED);
     assert_eq!(after(with(Some(1)), with(Some(2))), REPLACED, "renewed");
     assert_eq!(after(with(None), with(Some(1))), REPLACED);
 }

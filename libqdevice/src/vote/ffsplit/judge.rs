@@ -61,8 +61,10 @@ impl Votes {
             self.round.cancel(access);
             return Verdict::only(Vote::NoChange);
         }
-        let partitions = self.settled_partitions(access);
-        let (Some(configuration), Some(partitions)) = (configuration(view), partitions) else {
+        let Some(partitions) = self.settled_partitions(access) else {
+            return self.wait_for_nodes(access);
+        };
+        let Some(configuration) = configuration(view) else {
             return self.wait_for_nodes(access);
         };
         match self.choose_ffsplit(&partitions, configuration, access) {

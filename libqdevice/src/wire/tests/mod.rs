@@ -316,7 +316,11 @@ fn unknown_options_are_skipped() {
     let cluster = Some(ClusterName::from("c"));
     assert_eq!(
         decode(MsgType::PreInit, &name),
-        Ok(Message::PreInit(PreInit { seq: None, cluster }))
+        Ok(Message::PreInit(PreInit {
+            seq: None,
+            cluster,
+            ..PreInit::default()
+        }))
     );
 }
 
@@ -325,6 +329,7 @@ fn empty_names_and_lists_are_present() {
     let preinit = PreInit {
         seq: None,
         cluster: Some(ClusterName::default()),
+        ..PreInit::default()
     };
     assert_eq!(
         decode(MsgType::PreInit, &body(&[(1, b"")])),

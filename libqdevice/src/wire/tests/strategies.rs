@@ -4,7 +4,7 @@ use super::super::code::Numbered;
 use super::super::option::tests::about_node;
 use super::super::*;
 use crate::base::{
-    ClusterName, Heuristics, Millis, NodeId, NodeInfo, NodeList, RingId, TieBreaker,
+    ClusterName, Heuristics, Millis, NodeId, NodeInfo, NodeList, NodeProfile, RingId, TieBreaker,
 };
 use proptest::collection::vec;
 use proptest::option::of;
@@ -24,7 +24,7 @@ pub(in crate::wire) fn msg_type() -> impl Strategy<Value = MsgType> {
 
 fn any_message() -> impl Strategy<Value = Message> {
     prop_oneof![
-        (seq(), of(name())).prop_map(|(seq, cluster)| Message::PreInit(PreInit { seq, cluster })),
+        preinit().prop_map(Message::PreInit),
         preinit_reply().prop_map(Message::PreInitReply),
         plain().prop_map(Message::StartTls),
         init().prop_map(Message::Init),
@@ -61,6 +61,26 @@ fn name() -> impl Strategy<Value = ClusterName> {
     vec(any::<u8>(), 0..40).prop_map(ClusterName::new)
 }
 
+fn preinit() -> impl Strategy<Value = PreInit> {
+    (seq(), of(name()), of(word(0..3)), any::<bool>()).prop_map(
+        |(seq, cluster, tls, has_verified)| PreInit {
+            seq,
+            cluster,
+            tls,
+            has_verified,
+        },
+    )
+}
+
+fn profile() -> impl Strategy<Value = Option<NodeProfile>> {
+    let parts = (word(0..3), "[a-z0-9. ]{0,40}", "[a-z0-9.-]{0,20}");
+    of(parts.prop_map(|(tls, addresses, version)| NodeProfile {
+        tls,
+        addresses: addresses.into(),
+        version: version.into(),
+    }))
+}
+
 fn preinit_reply() -> impl Strategy<Value = PreInitReply> {
     (seq(), of(word(0..3)), of(any::<u8>())).prop_map(|(seq, tls, client_cert_required)| {
         PreInitReply {
@@ -82,8 +102,14 @@ fn init() -> impl Strategy<Value = Init> {
         of(vec(any::<u8>(), 0..40)),
         vec((any::<u32>(), "[a-z0-9._-]{0,64}"), 0..4),
     );
-    (seq(), of(any::<u64>()), lists, rest).prop_map(
-        |(seq, run, lists, (node, algorithm, heartbeat, tie_breaker, ring, server_name, names))| {
+    (seq(), of(any::<u64>()), profile(), lists, rest).prop_map(
+        |(
+            seq,
+            run,
+            profile,
+            lists,
+            (node, algorithm, heartbeat, tie_breaker, ring, server_name, names),
+        )| {
             Init {
                 seq,
                 supported_messages: lists.0,
@@ -100,6 +126,7 @@ fn init() -> impl Strategy<Value = Init> {
                     .into_iter()
                     .map(|(id, name)| (NodeId(id), name.into()))
                     .collect(),
+                profile,
             }
         },
     )
@@ -226,15 +253,22 @@ fn heuristics_reply() -> impl Strategy<Value = HeuristicsReply> {
 
 fn relay() -> impl Strategy<Value = Relay> {
     let numbers = (of(any::<u32>()), of(any::<u32>()), of(any::<u64>()));
-    (numbers, of(vec(any::<u8>(), 0..40)), any::<bool>()).prop_map(
-        |((node, heartbeat, server), text, take_over)| Relay {
-            node: node.map(NodeId),
-            text,
-            heartbeat: heartbeat.map(Millis),
-            server,
-            take_over,
-        },
+    (
+        numbers,
+        of(vec(any::<u8>(), 0..40)),
+        any::<bool>(),
+        profile(),
     )
+        .prop_map(
+            |((node, heartbeat, server), text, take_over, profile)| Relay {
+                node: node.map(NodeId),
+                text,
+                heartbeat: heartbeat.map(Millis),
+                server,
+                take_over,
+                profile,
+            },
+        )
 }
 
 fn ring() -> impl Strategy<Value = Option<RingId>> {

@@ -93,7 +93,7 @@ impl Node {
             vec![Finding::error(
                 Code::Unknown,
                 "It has ended",
-                by_hand("renew"),
+                by_hand("run renew"),
             )]
         });
         diagnose(&situation).findings
@@ -121,6 +121,7 @@ impl Node {
                 has_certificates: true,
                 arbiter_in_text: None,
                 stored_arbiters: Vec::new(),
+                verified_arbiters: [].into(),
             },
             sbd: Sbd::look(&SbdFiles {
                 conf: place("sbd"),

@@ -54,8 +54,7 @@ pub(super) fn plan(site: &Site, wish: &SetArbiters, answers: &Answers) -> Result
     if node.corosync.is_some() {
         plan.goal = Goal::Running;
         plan.load(node, &new)?;
-        // `--configure` or an editor has written the device, so this command does the rest of
-        // `join`.
+        // An editor has written the device, so this command does the rest of `join`.
         if !node.has_used_device() {
             check_written_device(node, &new)?;
             plan.check_timeouts(node, &after);

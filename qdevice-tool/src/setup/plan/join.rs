@@ -4,6 +4,7 @@ use super::apart::{danger_of_mixed_keys, danger_of_unseen_nodes};
 use super::terms::{
     OTHER_ALGORITHM, check_own_id, check_same_nodes, check_same_rules, danger_of_hidden_node,
 };
+use super::tls::{begins_tls, require_tls};
 use super::{
     addresses, check_cluster_name, check_edits, check_lost_device, check_writable, config,
     lacks_majority, with_device,
@@ -25,20 +26,7 @@ pub(super) fn plan(site: &Site, wish: &Join, answers: &Answers) -> Result<Plan> 
     let Some(node) = site.node()?.filter(|node| node.conf.is_cluster()) else {
         return enrol_ahead(wish, answers);
     };
-    if node.corosync.is_none() && site.is_corosync_masked {
-        return refuse("corosync is masked", by_hand(MASKED_FIX));
-    }
-    if node.conf.text.key("totem.cluster_name").is_none() {
-        let name =
-            fix::Step::ByHand("set totem.cluster_name in corosync.conf on every node".to_owned());
-        return refuse(
-            format!(
-                "{} has no cluster_name, which the arbiter needs to identify the cluster",
-                node.conf.file.path()
-            ),
-            Fix::new([fix::Step::StopCluster, name, fix::Step::StartCluster]),
-        );
-    }
+    check_can_start(node)?;
     let mut plan = Plan::new(Goal::Running);
     check_own_id(node, &wish.terms, answers)?;
     check_same_nodes(node, &wish.terms)?;
@@ -74,6 +62,9 @@ pub(super) fn plan(site: &Site, wish: &Join, answers: &Answers) -> Result<Plan> 
         plan.check_list(node, std::slice::from_ref(host), answers)?;
     }
     edits.extend(end_two_node(node));
+    if wish.arbiter.is_some() {
+        edits.extend(require_tls(node, &wish.terms));
+    }
 
     plan.hold_new_device_back(node);
     if wish.take_over {
@@ -91,6 +82,11 @@ pub(super) fn plan(site: &Site, wish: &Join, answers: &Answers) -> Result<Plan> 
     plan.warnings.extend(danger_of_mixed_keys(node));
     plan.notes.extend(wait_for_all::note(&new, node.conf.file));
     let config = config(node, &new)?;
+    let begins_tls = begins_tls(node, &config);
+    if begins_tls {
+        plan.begin_tls(node, &new, wish, answers)?;
+    }
+    plan.note_missing_tls(&config);
     plan.hold_new_arbiters_back(node, &config, answers);
     check_same_rules(&config, &wish.terms, wish.algorithm)?;
     plan.check_timeouts(node, &config);
@@ -116,7 +112,7 @@ pub(super) fn plan(site: &Site, wish: &Join, answers: &Answers) -> Result<Plan> 
     }
     plan.enable_daemon(site)?;
     let is_running = site.daemon.process.answers() && !plan.steps.contains(&Step::StopDaemon);
-    if changes_ca(wish, answers) && is_running {
+    if (changes_ca(wish, answers) || begins_tls) && is_running {
         plan.steps.push(Step::RestartDaemon);
     } else {
         plan.run_daemon(node, &config);
@@ -128,6 +124,25 @@ pub(super) fn plan(site: &Site, wish: &Join, answers: &Answers) -> Result<Plan> 
         plan.check_quorum_returns(node, &new, &config, answers)?;
     }
     Ok(plan)
+}
+
+/// Fails if corosync is masked, or the cluster has no name.
+fn check_can_start(node: Node<'_>) -> Result<()> {
+    if node.corosync.is_none() && node.site.is_corosync_masked {
+        return refuse("corosync is masked", by_hand(MASKED_FIX));
+    }
+    if node.conf.text.key("totem.cluster_name").is_none() {
+        let name =
+            fix::Step::ByHand("set totem.cluster_name in corosync.conf on every node".to_owned());
+        return refuse(
+            format!(
+                "{} has no cluster_name, which the arbiter needs to identify the cluster",
+                node.conf.file.path()
+            ),
+            Fix::new([fix::Step::StopCluster, name, fix::Step::StartCluster]),
+        );
+    }
+    Ok(())
 }
 
 /// Enrols a machine that a cluster tool will add to its cluster.
@@ -207,7 +222,7 @@ fn choose_algorithm(node: Node<'_>, wish: &Join) -> Result<Algorithm> {
 }
 
 /// Explains the price of each algorithm for an odd number of nodes.
-pub(super) fn odd_nodes(count: usize) -> String {
+fn odd_nodes(count: usize) -> String {
     format!(
         "A cluster of {count} nodes survives the loss of one node without an arbiter. With the ffsplit algorithm, it would do \
          so only while the arbiter is up. With lms, a single node can continue, but all nodes must be up while the arbiter is \

@@ -8,14 +8,15 @@
 
 mod apart;
 mod arbiters;
-mod configure;
 mod first_vote;
 mod join;
 mod remove;
 mod take_over;
 mod terms;
+mod tls;
 
 pub(super) use take_over::{check_lost, earlier_lists, overruled};
+pub(super) use tls::share_tls;
 
 use super::step::{Edits, Plan, Step};
 use super::wish::{Address, Answer, Answers, Wish};
@@ -38,12 +39,11 @@ pub(super) fn plan(site: &Site, wish: &Wish, answers: &Answers) -> Result<Plan> 
     let mut plan = match wish {
         Wish::Join(wish) => join::plan(site, wish, answers)?,
         Wish::SetArbiters(wish) => arbiters::plan(site, wish, answers)?,
-        Wish::Configure(hosts, port) => configure::plan(site, hosts, *port, answers)?,
         // A device on its way out needs no agreement.
         Wish::Remove => return remove::plan(site),
     };
     check_disk(site, &plan, answers)?;
-    if plan.steps.contains(&Step::Reload) || plan.by_hand.contains(&Step::Reload) {
+    if plan.steps.contains(&Step::Reload) {
         plan.warnings.extend(site.node()?.and_then(danger_of_edits));
     }
     Ok(plan)
@@ -126,7 +126,6 @@ pub(super) fn arbiters_to_ask(
             let hosts = wish.hosts.iter().map(|host| Address::new(host, port));
             (hosts.filter(|one| !present.contains(one)).collect(), port)
         }
-        Wish::Configure(_, port) => (Vec::new(), *port),
         Wish::Remove => return Vec::new(),
     };
     if port != loaded.port || of_file.port != loaded.port {

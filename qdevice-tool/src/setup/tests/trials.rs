@@ -304,7 +304,6 @@ impl Trial {
                         && arbiters_of(&node.file) == set.hosts
                         && world.can_vote(index)
                 }
-                Wish::Configure(..) => false,
                 Wish::Remove => {
                     !node.file.has_device()
                         && !node.is_enabled

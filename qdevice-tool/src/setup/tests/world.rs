@@ -276,6 +276,7 @@ impl World {
                 is_interrupted: false,
                 has_certificates: node.ca.is_some(),
                 arbiter_in_text: None,
+                verified_arbiters: [].into(),
                 stored_arbiters: match &node.voted_with {
                     Some(hosts) if self.has_records => hosts.clone(),
                     Some(_) | None => Vec::new(),
@@ -331,6 +332,7 @@ impl World {
         report.server.tie_breaker = TieBreaker::Lowest;
         report.server.tls = match node.file.text("quorum.device.net.tls").as_deref() {
             Some("required") => TlsSupport::Required,
+            Some("off") => TlsSupport::Unsupported,
             Some(_) | None => TlsSupport::Supported,
         };
         if !self.reaches_arbiter(node) {
@@ -356,7 +358,10 @@ impl World {
     /// Returns the replies of the arbiters to a node.
     pub(super) fn answers(&self, index: usize, site: &Site, wish: &Wish) -> Answers {
         let own = self.nodes[index].ca;
-        let mut answers = Answers::default();
+        let mut answers = Answers {
+            wants_tls: wish.has_token(),
+            ..Answers::default()
+        };
         if let Wish::Join(join) = wish {
             answers.enrolment = join.arbiter.as_ref().map(|arbiter| match own {
                 None => Enrolment::Missing,

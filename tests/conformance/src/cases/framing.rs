@@ -16,6 +16,7 @@ fn preinit_bytes(s: &Script) -> Vec<u8> {
     bytes_of(&Message::PreInit(PreInit {
         seq: Some(1),
         cluster: Some(s.cluster().clone()),
+        ..PreInit::default()
     }))
 }
 

@@ -101,6 +101,7 @@ pub(super) const CASES: &[Case] = &[
             let preinit = PreInit {
                 seq: None,
                 cluster: Some(s.cluster().clone()),
+                ..PreInit::default()
             };
             s.send(A, Message::PreInit(preinit));
             s.expect_message(A, preinit_reply(None));
@@ -117,6 +118,7 @@ pub(super) const CASES: &[Case] = &[
                 Message::PreInit(PreInit {
                     seq: Some(4),
                     cluster: None,
+                    ..PreInit::default()
                 }),
             );
             s.expect_error(A, 4, 7);

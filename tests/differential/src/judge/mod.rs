@@ -16,5 +16,5 @@ pub use accepted_state::{AcceptedState, ClusterEvent, ConnectionState, Member, T
 pub use expected_votes::{ExpectedVotes, Rules};
 pub use guard::{leads_to_q1, must_skip};
 pub use lms_expected_votes::LmsExpectedVotes;
-pub use named::{Exchange, convert, names, without_vote_seqs, without_votes};
+pub use named::{Exchange, convert, names, repeats_nack, without_vote_seqs, without_votes};
 pub use votes::{Vote, apply_votes, split_brain};

@@ -6,6 +6,7 @@
 use super::AcceptedState;
 use super::ffsplit::Quirk;
 use super::lms_expected_votes::OTHER_RULES;
+use super::votes::Vote;
 use crate::servers::Event;
 use crate::trace::numbers::{msg, opt};
 use crate::trace::{Frame, Piece, Slot};
@@ -47,7 +48,7 @@ pub fn names() -> BTreeSet<&'static str> {
     let wire = KNOWN_DIFFERENCES.iter().map(|difference| difference.name);
     let votes = Quirk::ALL.into_iter().map(Quirk::name);
     let lms = OTHER_RULES.split(", ");
-    let others = ["Q19", "Q21", "Q34", "Q62"];
+    let others = ["H12", "Q19", "Q21", "Q34", "Q62"];
     wire.chain(votes).chain(lms).chain(others).collect()
 }
 
@@ -103,6 +104,37 @@ fn names_with_control_characters_are_refused(exchange: &Exchange<'_>, events: &m
     }
 }
 
+/// Whether our server has repeated a NACK to a node that reports quorum, where the C server has
+/// replied "no change". `vote` is the node's vote from the C server. [H12 in tests/differences.md]
+#[must_use]
+pub fn repeats_nack(sent: &[Frame], vote: Option<&Vote>, theirs: &[Event], ours: &[Event]) -> bool {
+    const NACK: u32 = 2;
+    const NO_CHANGE: u32 = 5;
+    let reports_quorum = |reply: &Frame| {
+        sent.iter().any(|list| {
+            list.kind == msg::NODE_LIST
+                && list.number(opt::QUORATE) == Some(1)
+                && list.value(opt::SEQ) == reply.value(opt::SEQ)
+        })
+    };
+    let is_repeated = |(theirs, ours): (&Event, &Event)| {
+        theirs
+            .frame()
+            .zip(ours.frame())
+            .is_some_and(|(theirs, ours)| {
+                theirs.kind == msg::NODE_LIST_REPLY
+                    && reports_quorum(&theirs)
+                    && theirs.number(opt::VOTE) == Some(NO_CHANGE)
+                    && ours.number(opt::VOTE) == Some(NACK)
+            })
+    };
+    let mut differing = theirs
+        .iter()
+        .zip(ours)
+        .filter(|(theirs, ours)| theirs != ours);
+    vote == Some(&Vote::Nack) && theirs.len() == ours.len() && differing.all(is_repeated)
+}
+
 /// Removes all votes: the vote messages, and the vote option of replies.
 #[must_use]
 pub fn without_votes(events: &[Event]) -> Vec<Event> {
@@ -144,5 +176,27 @@ fn edit(event: &Event, keep: impl Fn(&Piece) -> bool) -> Event {
             }
         }
         _ => event.clone(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn is_known(quorate: u8, vote: Vote, ours: u8) -> bool {
+        let sent = Frame::new(msg::NODE_LIST, [(opt::QUORATE, vec![quorate])]);
+        let reply = |vote| Event::Message {
+            kind: msg::NODE_LIST_REPLY,
+            body: Frame::new(msg::NODE_LIST_REPLY, [(opt::VOTE, vec![vote])]).body_bytes(),
+        };
+        repeats_nack(&[sent], Some(&vote), &[reply(5)], &[reply(ours)])
+    }
+
+    #[test]
+    fn only_a_quorate_loser_may_get_another_nack() {
+        assert!(is_known(1, Vote::Nack, 2));
+        assert!(!is_known(0, Vote::Nack, 2));
+        assert!(!is_known(1, Vote::Ack, 2));
+        assert!(!is_known(1, Vote::Nack, 1));
     }
 }

@@ -2,7 +2,9 @@
 
 use super::failure::Fault;
 use super::scenario_run::ScenarioRun;
-use crate::judge::{AcceptedState, Exchange, convert, without_vote_seqs, without_votes};
+use crate::judge::{
+    AcceptedState, Exchange, convert, repeats_nack, without_vote_seqs, without_votes,
+};
 use crate::servers::{Event, ReceivedEvents};
 use crate::trace::numbers::algo;
 use crate::trace::{Frame, Slot};
@@ -59,7 +61,13 @@ impl ScenarioRun<'_> {
             for name in names {
                 self.statistics.count(name);
             }
-            if without_vote_seqs(&converted) != without_vote_seqs(ours) {
+            let [converted, plain] = [&converted[..], ours].map(without_vote_seqs);
+            if converted == plain {
+                continue;
+            }
+            if repeats_nack(sent, self.votes[0].get(connection), &converted, &plain) {
+                self.statistics.count("H12");
+            } else {
                 let cluster = before
                     .member(connection)
                     .map(|m| m.cluster.clone())

@@ -224,6 +224,6 @@ fn pages_start_services_and_first_cluster() {
     browser.until(&has_failed("corosync-qnetd"));
     let mut testbed = testbed();
     testbed.start_arbiter().unwrap();
-    browser.until("document.getElementById('first').innerText.includes('--token -n CLUSTER')");
+    browser.until("document.getElementById('first').innerText.includes('tool token CLUSTER')");
     browser.until(&format!("{button}.hidden"));
 }

@@ -254,7 +254,7 @@ fn record_answers(testbed: &Testbed, members: &[u32]) {
     let view = json!({"schema": 1, "report": "qdevice-quorum", "version": "1", "at_ms": 1, "node": 1, "quorate": quorate,
         "expected_votes": 3, "highest_expected": 3, "quorum": 2, "total_votes": if quorate { 3 } else { 1 }, "flags": [],
         "nodes": [voter(1), voter(2)], "device_votes": 1, "token_ms": 3000, "consensus_ms": 3600});
-    for option in ["--doctor", "--forecast", "-s"] {
+    for option in ["doctor", "forecast", "-s"] {
         let mut tool = Command::new(env!("CARGO_BIN_EXE_loopback-demo"));
         tool.env("VOTEQUORUM", view.to_string());
         tool.args(["qdevice-tool", option, "--json", "-p"])

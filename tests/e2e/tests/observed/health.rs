@@ -91,16 +91,16 @@ fn arbiter_with_another_ca() {
     drop(old);
     new_authority().unwrap();
     let new = arbiter(A, TLS);
-    let cause = "No quorum. The vote from 127.0.0.11 is being ignored, because its CA has changed. All nodes must agree to the \
-        change, but node2 is down or cut off";
+    let cause = "No quorum. The vote from 127.0.0.11 is being ignored, because it has a new CA or \
+        has turned TLS on or off. All nodes must agree to the change, but node2 is down or cut off";
     let remedy = cluster.shows(1, "vote-not-counted", cause);
-    let explained = cluster.tool(1, &["--explain"]).0;
+    let explained = cluster.tool(1, &["explain"]).0;
     assert!(
         !explained.contains("grants its vote to this node\n"),
         "{explained}"
     );
     let socket = new.arbiter_socket();
-    let explained = tool("qnetd-tool", &socket, &["--explain"]).0;
+    let explained = tool("qnetd-tool", &socket, &["explain"]).0;
     assert!(!explained.contains("node1 has the vote"), "{explained}");
     assert!(explained.contains("tool take-over"), "{explained}");
     let metrics = tool("qnetd-tool", &socket, &["--metrics"]).0;
@@ -138,7 +138,7 @@ fn node_takes_over_with_c_server() {
 fn take_over(mut cluster: Cluster, start_new: impl FnOnce() -> Testbed) {
     let mut old = arbiter(A, "");
     cluster.agree_on(A);
-    let (text, _, code) = cluster.tool(1, &["--take-over"]);
+    let (text, _, code) = cluster.tool(1, &["take-over", "--yes"]);
     assert!(
         text.starts_with("Nothing to take over: ") && code == Some(0),
         "{text}"
@@ -146,7 +146,7 @@ fn take_over(mut cluster: Cluster, start_new: impl FnOnce() -> Testbed) {
     cluster.stop(2);
     cluster.start(1, B);
     let refuses = |cluster: &Cluster, why: &str| {
-        let (_, error, code) = cluster.tool(1, &["--take-over"]);
+        let (_, error, code) = cluster.tool(1, &["take-over", "--yes"]);
         assert!(error.contains(why) && code == Some(4), "{error}");
     };
     cluster.shows(
@@ -230,7 +230,7 @@ fn node_with_vote_from_elsewhere() {
     cluster.shows(1, "node-apart", "node2 is not connected to 127.0.0.11");
     // At first, the vote could also be the last one of a node that has died.
     cluster.until("a forecast of split brain", |this| {
-        let forecast = this.tool(1, &["--forecast"]).0;
+        let forecast = this.tool(1, &["forecast"]).0;
         let split = forecast.lines().find(|line| line.contains("lose contact"));
         split.unwrap().contains("split brain")
     });
@@ -358,8 +358,8 @@ impl Cluster {
         let remedy = status["health"]["remedy"].as_str().unwrap_or_default();
         let output = |option: &str| self.tool(id, &[option]).0;
         let (nagios, code) = check("qdevice-tool", &self.testbed.node_socket(id), &[]).unwrap();
-        let mut outputs = vec![output("--explain"), nagios];
-        let (doctor, forecast) = (output("--doctor"), output("--forecast"));
+        let mut outputs = vec![output("explain"), nagios];
+        let (doctor, forecast) = (output("doctor"), output("forecast"));
         println!(
             "==== node{id} {state}\n{}{doctor}{forecast}",
             outputs.concat()

@@ -9,15 +9,15 @@ use serde_json::Value;
 fn all_reports(testbed: &Testbed, nodes: &[u32]) -> (Value, Value) {
     json(&server(testbed, &["-s", "--json"]));
     let list = json(&server(testbed, &["-l", "--json"]));
-    for question in [&["--history"][..], &["--explain"], &["--what-if", "1/2"]] {
+    for question in [&["history"][..], &["explain"], &["what-if", "1/2"]] {
         let args = [question, &["--json", "-c", "loopback"]].concat();
         if !list["clusters"].as_array().unwrap().is_empty() {
             json(&server(testbed, &args));
         }
     }
     for &id in nodes {
-        json(&node(testbed, id, &["--heuristics", "--json"]));
-        json(&node(testbed, id, &["--history", "--json"]));
+        json(&node(testbed, id, &["heuristics", "--json"]));
+        json(&node(testbed, id, &["history", "--json"]));
     }
     (list, json(&node(testbed, nodes[0], &["-s", "--json"])))
 }
@@ -48,17 +48,17 @@ fn json_follows_schema_in_every_state() {
     assert_eq!(cluster["finding"]["reason"], "tie-breaker");
     assert_eq!(cluster["nodes"][1]["ruling"], "nack");
 
-    let table = server(&testbed, &["-l", "--table"]);
+    let table = server(&testbed, &["nodes"]);
     assert!(table.starts_with("CLUSTER   NODE     ADDRESS"), "{table}");
     assert!(table.contains("NACK"), "{table}");
-    assert!(server(&testbed, &["-s", "--table"]).contains("\nClusters                1\n"));
-    let table = server(&testbed, &["--history", "--table", "-c", "loopback"]);
+    assert!(server(&testbed, &["status", "--table"]).contains("\nClusters                1\n"));
+    let table = server(&testbed, &["history", "--table", "-c", "loopback"]);
     assert!(table.contains("tie-breaker"), "{table}");
-    assert!(node(&testbed, 2, &["-s", "--table"]).contains("\nVote             NACK\n"));
-    assert!(node(&testbed, 2, &["--history", "--table"]).starts_with("NO  WHEN"));
-    assert!(node(&testbed, 2, &["--heuristics", "--table"]).starts_with("No heuristics"));
+    assert!(node(&testbed, 2, &["status", "--table"]).contains("\nVote             NACK\n"));
+    assert!(node(&testbed, 2, &["history", "--table"]).starts_with("NO  WHEN"));
+    assert!(node(&testbed, 2, &["heuristics", "--table"]).starts_with("No heuristics"));
 
-    let explained = server(&testbed, &["--explain", "-c", "loopback"]);
+    let explained = server(&testbed, &["explain", "-c", "loopback"]);
     for sentence in [
         "node1 has the vote; last ACK at ",
         "The partition of node1 wins, because the partitions are tied, and it contains the \
@@ -68,12 +68,12 @@ fn json_follows_schema_in_every_state() {
     ] {
         assert!(explained.contains(sentence), "{sentence}\n{explained}");
     }
-    let explained = node(&testbed, 2, &["--explain"]);
+    let explained = node(&testbed, 2, &["explain"]);
     assert!(
         explained.contains("It has been withholding the device's vote from its partition"),
         "{explained}"
     );
-    let history = server(&testbed, &["--history", "-c", "loopback"]);
+    let history = server(&testbed, &["history", "-c", "loopback"]);
     assert!(
         history.contains("sent to node2 for ring 2.8: NACK (does not get the vote)"),
         "{history}"
@@ -100,7 +100,7 @@ fn explains_wait_for_disconnected_node() {
     // The state lasts only a few seconds, so both reports are repeated until they show it.
     let asked = |_| {
         let list = json(&server(&testbed, &["-l", "--json"]));
-        let explained = server(&testbed, &["--explain", "-c", "loopback"]);
+        let explained = server(&testbed, &["explain", "-c", "loopback"]);
         (list["clusters"][0]["waits_for"]["node"].clone(), explained)
     };
     let sentence = ", because node1 is disconnected and may still be casting it.";
@@ -114,11 +114,11 @@ fn what_if_predicts_vote_after_partition() {
     let mut testbed = our_testbed();
     testbed.start_arbiter().unwrap();
     testbed.start_two().unwrap();
-    let asked = server(&testbed, &["--what-if", "node1/2", "-c", "loopback"]);
+    let asked = server(&testbed, &["what-if", "node1/2", "-c", "loopback"]);
     assert!(asked.contains("\nnode1 would have the vote.\n"), "{asked}");
     let asked = server(
         &testbed,
-        &["--what-if=1/2", "--without=1", "-c", "loopback"],
+        &["what-if", "1/2", "--without=1", "-c", "loopback"],
     );
     assert!(asked.contains("\nnode2 would have the vote.\n"), "{asked}");
     assert!(
@@ -128,7 +128,7 @@ fn what_if_predicts_vote_after_partition() {
     let stranger = tool(
         "qnetd-tool",
         &testbed.arbiter_socket(),
-        &["--what-if", "1/7", "-c", "loopback"],
+        &["what-if", "1/7", "-c", "loopback"],
     );
     let refused = "Error: Node 7 is not configured in this cluster\n";
     assert_eq!(stranger, (String::new(), refused.to_owned(), Some(4)));
@@ -140,18 +140,18 @@ fn doctor_examines_running_server() {
     testbed.start_arbiter().unwrap();
     let socket = testbed.arbiter_socket();
     let examine = |args: &[&str]| tool("qnetd-tool", &socket, args);
-    let (text, err, code) = examine(&["--doctor"]);
+    let (text, err, code) = examine(&["doctor"]);
     // The testbed uses a loopback address.
     assert_eq!((err.as_str(), code), ("", Some(2)), "{text}");
     assert!(text.contains("which other hosts cannot reach"), "{text}");
-    let report = json(&examine(&["--doctor", "--json"]).0);
+    let report = json(&examine(&["doctor", "--json"]).0);
     assert_eq!(
         (&report["report"], &report["result"]),
         (&"qnetd-doctor".into(), &"error".into())
     );
     // To the server, these nodes look like those behind a forwarder.
     testbed.start_two().unwrap();
-    let (text, _, code) = examine(&["--doctor"]);
+    let (text, _, code) = examine(&["doctor"]);
     assert!(matches!(code, Some(0 | 1)), "{text}");
     assert!(text.contains("Connected clusters: 1, nodes: 2"), "{text}");
 }
@@ -167,9 +167,9 @@ fn reports_that_c_daemon_lacks_json() {
     for args in [
         &["-s", "--json"][..],
         &["-l", "--json"],
-        &["--explain", "-c", "K"],
-        &["--history", "-c", "K"],
-        &["--what-if", "1/2", "-c", "K"],
+        &["explain", "-c", "K"],
+        &["history", "-c", "K"],
+        &["what-if", "1/2", "-c", "K"],
     ] {
         let result = tool("qnetd-tool", &testbed.arbiter_socket(), args);
         let line = "corosync-qnetd-tool: This daemon does not support JSON, because it is either the C version or older than \

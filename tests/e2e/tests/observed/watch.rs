@@ -1,4 +1,4 @@
-//! Tests the `--watch` option.
+//! Tests the `watch` command.
 
 use super::{ALL, json, our_testbed};
 use serde_json::Value;
@@ -7,7 +7,7 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use test_support::process::Process;
 
-/// Running tool with the `--watch` option, and its output.
+/// Running tool with the `watch` command, and its output.
 struct Watch(Process, BufReader<std::process::ChildStdout>);
 
 impl Watch {
@@ -46,9 +46,9 @@ fn watch_prints_events_of_partition() {
     let mut watch = Watch::start(
         "qnetd-tool",
         &testbed.arbiter_socket(),
-        &["--watch", "--json"],
+        &["watch", "--json"],
     );
-    let mut text = Watch::start("qnetd-tool", &testbed.arbiter_socket(), &["--watch"]);
+    let mut text = Watch::start("qnetd-tool", &testbed.arbiter_socket(), &["watch"]);
     testbed.start_two().unwrap();
     let line = watch.until(&["\"event\":\"node-connected\"", "\"node\":2"]);
     let first: Value = serde_json::from_str(&line).unwrap();
@@ -58,7 +58,7 @@ fn watch_prints_events_of_partition() {
     );
     text.until(&["node-connected cluster=loopback node=2 "]);
 
-    let mut node_watch = Watch::start("qdevice-tool", &testbed.node_socket(2), &["--watch"]);
+    let mut node_watch = Watch::start("qdevice-tool", &testbed.node_socket(2), &["watch"]);
     testbed.send_event(1, "ring 1/8 sees 1").unwrap();
     testbed.send_event(2, "ring 2/8 sees 2").unwrap();
     let line = watch.until(&["vote-changed", "\"node\":2", "\"new\":\"nack\""]);
@@ -82,13 +82,12 @@ fn watch_prints_health_of_partition() {
     let mut server = Watch::start(
         "qnetd-tool",
         &testbed.arbiter_socket(),
-        &["--watch", "--json"],
+        &["watch", "--json"],
     );
     testbed.start_two().unwrap();
     let first = server.until(&["\"health-"]);
     assert!(first.contains("health-reported"), "{first}");
-    let nodes =
-        [1, 2].map(|id| Watch::start("qdevice-tool", &testbed.node_socket(id), &["--watch"]));
+    let nodes = [1, 2].map(|id| Watch::start("qdevice-tool", &testbed.node_socket(id), &["watch"]));
     let [mut winner, mut loser] = nodes;
     testbed.split_two().unwrap();
     for (watch, expected) in [

@@ -37,7 +37,6 @@ const SOURCE: &[(&str, &str)] = &[
         "releases-programs",
         "for it in tests/released/reports/*; do tests/released/beside.sh ${it##*/}; done",
     ),
-    ("library", "cargo xtask library"),
     (
         "advisories",
         "xtask/install-tool deny
@@ -101,6 +100,9 @@ const SEARCH: &[(&str, &str)] = &[
     ("sim-short-fault", "cargo run --profile campaign -p sim -- --from $SEED --worlds 2000 --short-fault"),
     // False statements in a diagnosis, a verdict or a health event, and faults that none names.
     ("sim-statements", "cargo run --profile campaign -p sim -- --from $SEED --worlds 500 --statements"),
+    // TLS settings that differ and change, and other clusters with the same name.
+    ("sim-tls", "cargo run --profile campaign -p sim -- --from $SEED --worlds 2000 --tls"),
+    ("sim-tls-statements", "cargo run --profile campaign -p sim -- --from $SEED --worlds 500 --tls --statements"),
     // Random calls after which the guards of node and arbiter allow split brain.
     ("guards", "GUARD_FROM=$SEED GUARD_WALKS=5000 cargo test --profile campaign -p model --test guards walk"),
     // Harmful orders and interruptions of `join`, `arbiters set` and `remove`, wrong verdicts, and

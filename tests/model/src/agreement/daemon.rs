@@ -253,6 +253,7 @@ impl Daemon {
             | Action::SendLast(_)
             | Action::Limit { .. }
             | Action::RememberServer(_)
+            | Action::RememberTls
             | Action::Ready
             | Action::Tell(_) => {}
         }

@@ -306,9 +306,8 @@ impl<'a> Stage<'a> {
             }
             FaultKind::TakeOverOn(node) => {
                 // The daemon may refuse, as in the simulation.
-                self.cluster
-                    .qdevice_tool(id_of(*node), Side::Ours, &["--take-over"])
-                    .map(drop)
+                let tool = self.cluster.our_qdevice_tool()?;
+                self.start_command(*node, &tool, &["take-over", "--yes"])
             }
             _ => Ok(()),
         }

@@ -6,7 +6,7 @@ use super::missed::{Announced, QUIET, missed};
 use super::phrases;
 use super::sentence::{Named, Text};
 use super::tap::{News, Tap};
-use super::truth::{History, Truth};
+use super::truth::{History, Machine, Truth};
 use super::verdict;
 use crate::flaw::Flaw;
 use crate::plan::Plan;
@@ -14,7 +14,7 @@ use crate::world::World;
 use libqdevice::base::NodeId;
 use libqdevice::events::Event;
 use libqdevice::report::{
-    ClusterDiagnosis, HealthLevel, HealthState, Prediction, cluster_condition, judge,
+    ClusterDiagnosis, Condition, HealthLevel, HealthState, Prediction, cluster_condition, judge,
     node_condition,
 };
 use std::collections::{BTreeMap, BTreeSet};
@@ -78,7 +78,8 @@ impl Auditor {
             let before = verdict::quorate_nodes(&self.world);
             verdict::cause(&mut self.world, &prediction.failure);
             self.run_until(self.world.now + settling + self.world.plan.sync_timeout);
-            if !verdict::has_come_true(&self.world, &prediction, &before) {
+            let has_come_true = verdict::has_come_true(&self.world, &prediction, &before);
+            if !has_come_true && !self.world.has_admitted_namesake {
                 let text = format!("{prediction:?}");
                 self.fail(Speaker::Node(node), "a prediction is wrong", &text);
             }
@@ -100,6 +101,11 @@ impl Auditor {
             // The votes of the others then do not show whether they still reach an arbiter.
             return None;
         }
+        let lacks_certificate = |one: &Machine| one.paths.iter().any(|it| it.lacks_certificate);
+        if truth.nodes.iter().any(lacks_certificate) {
+            // The arbiter may admit such a node once the others have failed.
+            return None;
+        }
         let (report, _) = self.nodes[node].update(world)?;
         let view = quorum_view(world, node, report.heading.clone());
         let rows = verdict::predictions(&report, &view);
@@ -109,13 +115,17 @@ impl Auditor {
 
     fn run_until(&mut self, end: u64) {
         let mut looked_at = self.world.now;
-        while self.world.now < end {
+        while self.world.now < end && !self.world.has_admitted_namesake {
             let is_calm = looked_at > self.history.changed_at() + self.allowance.full;
             let tick = looked_at + if is_calm { SLOW_TICK } else { TICK };
             let of_nodes = self.nodes.iter().map(|one| one.due_at(&self.world));
             let of_arbiters = self.arbiters.iter().map(|one| one.due_at(&self.world));
             let due = of_nodes.chain(of_arbiters).flatten().fold(tick, u64::min);
             self.world.step(due);
+            if self.world.has_admitted_namesake {
+                // From now on, the arbiter may be speaking of the other cluster.
+                return;
+            }
             self.listen();
             let is_tick = self.world.now >= tick;
             if is_tick {
@@ -183,7 +193,7 @@ impl Auditor {
             let named = Named::default();
             self.check(speaker, Channel::Shown, claim, named, &condition.text);
         }
-        self.check_omissions(speaker, condition.cause, self.nodes[node].level());
+        self.check_omissions(speaker, &condition, self.nodes[node].level());
     }
 
     fn check_arbiter(&mut self, arbiter: usize) {
@@ -202,7 +212,7 @@ impl Auditor {
         for (claim, named) in found.into_iter().flat_map(of_table).chain(of_level) {
             self.check(speaker, Channel::Shown, claim, named, &condition.text);
         }
-        self.check_omissions(speaker, condition.cause, self.arbiters[arbiter].level());
+        self.check_omissions(speaker, &condition, self.arbiters[arbiter].level());
     }
 
     fn check_row(&mut self, speaker: Speaker, state: HealthState, text: &str) {
@@ -271,9 +281,11 @@ impl Auditor {
         }
     }
 
-    fn check_omissions(&mut self, speaker: Speaker, state: HealthState, level: HealthLevel) {
+    fn check_omissions(&mut self, speaker: Speaker, shown: &Condition, level: HealthLevel) {
+        let state = shown.cause;
         let said = Announced {
             state,
+            text: &shown.text,
             level,
             event: self.events.get(&speaker),
         };

@@ -18,6 +18,8 @@ pub(super) const QUIET: u64 = 240_000;
 pub(super) struct Announced<'a> {
     pub(super) state: HealthState,
     pub(super) level: HealthLevel,
+    /// The diagnosis that it shows.
+    pub(super) text: &'a str,
     /// The last health event, which lists all open problems.
     pub(super) event: Option<&'a Text>,
 }
@@ -56,19 +58,26 @@ fn missed_fault(setting: &Setting<'_>, said: &Announced<'_>) -> Option<&'static 
     match setting.speaker {
         Speaker::Node(own) => {
             let names_arbiter = |it| is_raised && said.event.is_some_and(|e| e.names_arbiter(it));
-            let is_lost = |arbiter| lasts(&|it| !it.could_connect(own, arbiter));
+            let is_lost = |arbiter| lasts(&|it| !it.may_use(own, arbiter));
             let is_away = |node| lasts(&|it| !it.could_meet(own, node));
             let is_apart = |node| {
-                let is_away = |it: &Truth| it.all_arbiters().all(|a| !it.could_connect(node, a));
+                let is_away = |it: &Truth| it.all_arbiters().all(|a| !it.may_use(node, a));
                 lasts(&|it| it.reaches_majority(own) && it.are_together(own, node) && is_away(it))
             };
             let lost = truth.all_arbiters().filter(|it| is_lost(*it));
             let named: Vec<bool> = lost.map(names_arbiter).collect();
             // A node without a majority leaves its arbiters for minutes, and misses their loss.
             let is_enough = named.contains(&true) && !truth.reaches_majority(own);
+            let has_mismatch = |it: &Truth| {
+                let mut paths = it.nodes[own].paths[it.all_arbiters()].iter();
+                paths.all(|path| path.has_mismatch)
+                    && it.all_arbiters().all(|a| it.could_connect(own, a))
+            };
             let mut nodes = truth.all_nodes();
             let missed = if named.contains(&false) && !is_enough {
                 "a node does not announce a lost arbiter"
+            } else if lasts(&has_mismatch) && !said.text.contains("running with -s ") {
+                "a node does not name the TLS settings that differ"
             } else if nodes.any(|it| (is_away(it) || is_apart(it)) && !names_node(it)) {
                 "a node does not announce a lost node"
             } else if lasts(&|it| !it.nodes[own].is_quorate) && said.level < HealthLevel::Inquorate
@@ -81,14 +90,17 @@ fn missed_fault(setting: &Setting<'_>, said: &Announced<'_>) -> Option<&'static 
         }
         Speaker::Arbiter(own) => {
             let is_lost = |node| {
-                lasts(&|it| !it.could_connect(node, own))
+                lasts(&|it| !it.may_use(node, own))
                     || lasts(&|it| !it.nodes[node].is_quorate && it.nodes[node].is_ring_intact)
             };
             let is_named = |node| names_node(node) || said.level > HealthLevel::Degraded;
             let has_node = |it: &Truth| it.all_nodes().any(|node| it.is_connected(node, own));
             let is_alone = |it: &Truth| it.arbiters[own].daemon == Daemon::Running && !has_node(it);
             let is_missed = truth.all_nodes().any(|it| is_lost(it) && !is_named(it));
-            (is_missed && (is_booted(&has_node) || is_booted(&is_alone)))
+            // Anyone can cause a rejection, so it does not make a cluster known to the arbiter.
+            let rejects = |it: &Truth| it.all_nodes().any(|node| it.is_kept_out(node, own));
+            let is_unknown = || said.event.is_none() && history.since(0).any(rejects);
+            (is_missed && (is_booted(&has_node) || is_booted(&is_alone) && !is_unknown()))
                 .then_some("an arbiter does not announce a lost node")
         }
     }

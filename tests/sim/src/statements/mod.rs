@@ -1,16 +1,17 @@
 //! Checks everything that the daemons say about their cluster against the state of the world.
 //!
 //! ```text
-//! audit     runs one world, and collects what its daemons show and send
-//! daemons   builds their reports and health events
-//! missed    the faults and recoveries that they must announce
-//! verdict   the facts behind the verdict of `status`
-//! phrases   the fact behind each phrase
-//! claim     how far a statement may lag behind the world
-//! sentence  finds phrases in a text
-//! truth     the state of the world at each moment
-//! tap       records what the daemons receive and do
-//! plans     the worlds
+//! audit       runs one world, and collects what its daemons show and send
+//! daemons     builds their reports and health events
+//! missed      the faults and recoveries that they must announce
+//! verdict     the facts behind the verdict of `status`
+//! phrases     the fact behind each phrase
+//! exclusions  those about TLS settings and other clusters with the same name
+//! claim       how far a statement may lag behind the world
+//! sentence    finds phrases in a text
+//! truth       the state of the world at each moment
+//! tap         records what the daemons receive and do
+//! plans       the worlds
 //! ```
 #![expect(
     clippy::redundant_closure_for_method_calls,
@@ -20,11 +21,14 @@
 mod audit;
 mod claim;
 mod daemons;
+mod exclusions;
 mod missed;
 mod phrases;
 mod plans;
 mod sentence;
 mod tap;
+#[cfg(test)]
+mod tests;
 mod truth;
 mod verdict;
 
@@ -47,22 +51,22 @@ pub struct Survey {
 }
 
 impl Survey {
-    /// Checks the [worlds](Plan::with_outages) of these seeds on several threads.
+    /// Checks the worlds of these seeds on several threads.
     ///
     /// # Panics
     ///
     /// A world has panicked.
     #[must_use]
-    pub fn of(seeds: Range<u64>, threads: usize) -> Self {
+    pub fn of(seeds: Range<u64>, threads: usize, plan: impl Fn(u64) -> Plan + Sync) -> Self {
         let mut survey = Self::default();
         let (sender, receiver) = std::sync::mpsc::channel();
         std::thread::scope(|scope| {
             for first in 0..threads {
-                let (seeds, sender) = (seeds.clone(), sender.clone());
+                let (seeds, sender, plan) = (seeds.clone(), sender.clone(), &plan);
                 scope.spawn(move || {
                     for seed in seeds.skip(first).step_by(threads) {
                         // The receiver lives as long as this scope.
-                        let _ = sender.send((seed, Audit::of(&Plan::with_outages(seed))));
+                        let _ = sender.send((seed, Audit::of(&plan(seed))));
                     }
                 });
             }

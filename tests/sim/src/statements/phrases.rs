@@ -6,6 +6,7 @@
 use super::claim::{
     Case, Channel, Claim, Speaker, bad, cause, good, never, recurring, second_arbiter, seen,
 };
+use super::exclusions::{self, is_refused, refuses_client};
 use super::truth::Daemon;
 use libqdevice::base::NodeId;
 use libqdevice::report::{HealthLevel, HealthState, Problem};
@@ -30,17 +31,31 @@ pub(super) fn of_state(state: HealthState) -> Vec<Claim> {
         HealthState::NamedTwice => vec![never("is the same arbiter")],
         HealthState::UnsafeVotes => vec![never("corosync expects too few votes")],
         HealthState::VoteNotCounted => {
-            vec![never("is not in use yet"), never("its ca has changed")]
+            vec![
+                never("is not in use yet"),
+                never("its ca has changed"),
+                good(
+                    "it has a new ca or has turned tls on or off",
+                    exclusions::has_switched_tls,
+                ),
+            ]
         }
         HealthState::ChangingArbiters => vec![
             never("the nodes is still using"),
             never("the arbiter by a different name"),
+            good(
+                "it has a new ca or has turned tls on or off",
+                exclusions::has_switched_tls,
+            ),
         ],
         HealthState::RestartCorosync => vec![never("corosync only reads it at startup")],
         HealthState::NoArbiter | HealthState::ArbiterMissing => vec![
             bad("{n} is not connected to {a}", |it| !it.path().is_connected),
+            // The advice also covers a rejection, and a displaced node is not told the reason.
             bad("start corosync-qnetd on {a} or repair", |it| {
-                it.machine().is_congested || !it.truth.could_connect(it.node, it.arbiter)
+                it.machine().is_congested
+                    || !it.truth.could_connect(it.node, it.arbiter)
+                    || it.path().is_being_displaced
             }),
             bad("it cannot reach any other host", reaches_no_host),
             bad("it has no contact with another node or an arbiter", |it| {
@@ -52,8 +67,9 @@ pub(super) fn of_state(state: HealthState) -> Vec<Claim> {
             }),
             never("another client with the same cluster_name"),
             never("fix . if these is two separate clusters"),
+            good("{n} cannot use {a} because", is_refused),
             never("the other nodes use"),
-            never("to check the certificates"),
+            good("to check the certificates", exclusions::is_refused_by_any),
         ],
         HealthState::SlowLink => vec![
             bad("the link to {a} is too slow", |it| {
@@ -83,6 +99,7 @@ pub(super) fn of_state(state: HealthState) -> Vec<Claim> {
         ],
         HealthState::NoQuorum => vec![
             seen("{n} has the vote but", |it| it.machine().casts),
+            bad("{n} is down or cut off", |it| it.is_absent()),
             seen("all nodes is present and {n} has the vote", |it| {
                 it.machine().casts && it.machine().ring.iter().eq(it.truth.all_nodes())
             }),
@@ -134,7 +151,7 @@ pub(super) fn of_state(state: HealthState) -> Vec<Claim> {
             recurring("keeps losing all nodes", has_no_node),
             recurring("keeps seeing the connected nodes lose", sees_no_quorum),
             recurring("keeps returning to state", |it| !it.truth.is_whole()),
-            never("keeps rejecting connections"),
+            cause("keeps rejecting connections", refuses_client),
         ],
         HealthState::Unknown => Vec::new(),
     }
@@ -169,8 +186,11 @@ pub(super) fn problem_named(word: Option<&str>) -> Problem {
 pub(super) fn of_problem(problem: &Problem) -> Vec<Claim> {
     match problem {
         Problem::ClientRejected => vec![
-            never("is rejecting connections"),
-            never("is no longer rejecting connections"),
+            cause("is rejecting connections", refuses_client),
+            // The problem only concerns the members, so namesakes may still be rejected.
+            good("is no longer rejecting connections", |it| {
+                !it.any(|it| is_refused(it) && it.is_in_cluster())
+            }),
         ],
         Problem::ClusterLost => vec![
             seen("has lost all nodes", has_no_node),
@@ -229,6 +249,9 @@ pub(super) fn of_problem(problem: &Problem) -> Vec<Claim> {
                 it.truth.arbiters[it.arbiter].daemon == Daemon::Stopped
             }),
             good("has reconnected to the arbiter at {a}", |it| {
+                it.path().is_connected
+            }),
+            cause("was able to reach the arbiter at {a} again", |it| {
                 it.path().is_connected
             }),
             never("the handshake fails"),
@@ -328,6 +351,7 @@ pub(super) fn all() -> Vec<Claim> {
     of_states
         .chain(of_problems)
         .chain(of_consequences())
+        .chain(exclusions::reasons())
         .collect()
 }
 

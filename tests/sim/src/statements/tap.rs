@@ -2,7 +2,7 @@
 
 use crate::node::DeviceInput;
 use crate::world::World;
-use libqdevice::base::{NodeId, Vote};
+use libqdevice::base::{NodeId, RingId, Vote};
 use libqdevice::client::{self, Corosync, Link};
 use libqdevice::server;
 use libqdevice::wire::Message;
@@ -16,6 +16,8 @@ pub(crate) struct Tap {
     pub(super) sessions: BTreeMap<u64, Session>,
     /// The nodes whose last daemon has stopped on request.
     pub(super) stopped: BTreeSet<usize>,
+    /// The last ring that corosync has reported to the daemon of each node.
+    pub(super) rings: BTreeMap<usize, RingId>,
 }
 
 /// The messages that a connection has carried.
@@ -46,6 +48,9 @@ impl World {
                 if let Some(session) = tap.sessions.get_mut(number) {
                     session.is_confirmed = true;
                 }
+            }
+            DeviceInput::Corosync(Corosync::Membership { ring, .. }) => {
+                tap.rings.insert(node, *ring);
             }
             DeviceInput::Corosync(Corosync::Group(members)) => {
                 tap.news.push(News::Group(node, members.clone()));

@@ -4,10 +4,14 @@ use super::tap::Tap;
 use crate::node::Node;
 use crate::plan::FaultKind;
 use crate::world::World;
+use libqdevice::base::TlsSupport;
 use std::ops::Range;
 
 const MAX_NODES: usize = 5;
 const MAX_ARBITERS: usize = 3;
+/// Time without a rejection after which an arbiter assumes that the client has stopped trying, in
+/// milliseconds.
+const REJECTION_PAUSE: u64 = 300_000;
 
 /// A set of nodes or arbiters, which are numbered from 0.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -66,6 +70,9 @@ pub(super) struct Machine {
     pub(super) fails_heuristics: bool,
     pub(super) has_full_disk: bool,
     pub(super) is_congested: bool,
+    /// Setting with which its daemon has last started.
+    pub(super) tls: TlsSupport,
+    pub(super) has_new_addresses: bool,
     pub(super) paths: [Path; MAX_ARBITERS],
 }
 
@@ -73,7 +80,9 @@ pub(super) struct Machine {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 #[expect(clippy::struct_excessive_bools, reason = "independent facts")]
 pub(super) struct Path {
-    /// Whether the network passes packets in both directions, and has not broken the connection.
+    /// Whether the network passes packets in both directions.
+    pub(super) has_route: bool,
+    /// Whether it also has not broken the connection.
     pub(super) is_open: bool,
     /// Whether the arbiter has a connection on which it has admitted the node, dead or alive.
     pub(super) is_held: bool,
@@ -84,12 +93,27 @@ pub(super) struct Path {
     /// Whether the node has received an ACK for its ring.
     pub(super) has_ack: bool,
     pub(super) has_nack: bool,
+    /// Whether the TLS settings do not fit, or would let the node fall back from TLS.
+    pub(super) has_mismatch: bool,
+    /// Whether the node has no certificate, and the arbiter needs one for this cluster.
+    pub(super) lacks_certificate: bool,
+    /// Whether the arbiter has closed an admitted connection of such a node, which has not noticed
+    /// that yet.
+    pub(super) is_being_displaced: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+#[expect(clippy::struct_excessive_bools, reason = "independent facts")]
 pub(super) struct Host {
     pub(super) is_up: bool,
     pub(super) daemon: Daemon,
+    /// Option `-s`.
+    pub(super) tls: TlsSupport,
+    pub(super) has_run_without_tls: bool,
+    pub(super) has_run_with_tls: bool,
+    pub(super) has_verified_node: bool,
+    /// Whether verified nodes have reported `tls: required`.
+    pub(super) requires_tls: bool,
 }
 
 /// The world at one moment.
@@ -97,6 +121,8 @@ pub(super) struct Host {
 pub(super) struct Truth {
     pub(super) nodes: [Machine; MAX_NODES],
     pub(super) arbiters: [Host; MAX_ARBITERS],
+    /// Whether a node of another cluster with the same name has run within [`REJECTION_PAUSE`].
+    pub(super) has_recent_namesake: bool,
     node_count: usize,
     arbiter_count: usize,
 }
@@ -106,11 +132,21 @@ impl Truth {
         let mut truth = Self {
             nodes: Default::default(),
             arbiters: Default::default(),
+            has_recent_namesake: world.plan.faults.iter().any(|fault| {
+                let length = fault.duration.saturating_add(REJECTION_PAUSE);
+                matches!(fault.kind, FaultKind::Namesake(_))
+                    && (fault.at..fault.at.saturating_add(length)).contains(&world.now)
+            }),
             node_count: world.nodes.len(),
             arbiter_count: world.arbiters.len(),
         };
         for (host, arbiter) in truth.arbiters.iter_mut().zip(&world.arbiters) {
             host.is_up = arbiter.is_reachable();
+            host.tls = arbiter.tls;
+            host.has_run_without_tls = arbiter.has_run_without_tls;
+            host.has_run_with_tls = arbiter.has_run_with_tls;
+            host.has_verified_node = arbiter.owners.has_verified_node();
+            host.requires_tls = arbiter.owners.may_require_tls();
             host.daemon = match arbiter.server {
                 Some(_) if arbiter.runs() => Daemon::Running,
                 Some(_) => Daemon::Stalled,
@@ -124,6 +160,19 @@ impl Truth {
             // An old message can take the quorum away, and return it within one event.
             truth.nodes[index].is_quorate &= node.lost_quorum_at != world.now;
             truth.nodes[index].is_ring_intact &= world.has_token(index);
+            for server in truth.all_arbiters() {
+                let (host, path) = (
+                    truth.arbiters[server],
+                    &mut truth.nodes[index].paths[server],
+                );
+                // A daemon never hears of a ring that breaks up right after it has formed.
+                let told = node.device.watches.get(&server).zip(tap.rings.get(&index));
+                path.has_nack |= told.is_some_and(|(watch, ring)| watch.has_nack(*ring));
+                path.has_mismatch = world.has_mismatch(node, server);
+                path.lacks_certificate = world.verifies(server)
+                    && !world.is_verified_by(node, server)
+                    && (host.has_verified_node || host.requires_tls);
+            }
         }
         truth.add_connections(world, tap);
         truth
@@ -138,6 +187,8 @@ impl Truth {
                 && self.arbiters[link.server].daemon == Daemon::Running;
             let path = &mut self.nodes[link.node].paths[link.server];
             path.is_open &= !(link.vanished && (link.client_open || link.server_open));
+            path.is_being_displaced |=
+                path.lacks_certificate && link.client_open && !link.server_open;
             if link.server_open {
                 path.is_held = true;
                 path.is_granted = session.is_granted;
@@ -186,6 +237,21 @@ impl Truth {
             && self.nodes[node].paths[arbiter].is_open
     }
 
+    /// Whether a node reaches an arbiter, but the TLS settings keep it out. An old connection that
+    /// the network has broken does not prevent a new attempt.
+    pub(super) fn is_kept_out(&self, node: usize, arbiter: usize) -> bool {
+        let path = &self.nodes[node].paths[arbiter];
+        self.nodes[node].daemon == Daemon::Running
+            && self.arbiters[arbiter].daemon == Daemon::Running
+            && path.has_route
+            && (path.has_mismatch || path.lacks_certificate)
+    }
+
+    /// Whether nothing keeps a node from an arbiter.
+    pub(super) fn may_use(&self, node: usize, arbiter: usize) -> bool {
+        self.could_connect(node, arbiter) && !self.is_kept_out(node, arbiter)
+    }
+
     /// Whether two nodes are up, and the network between them works.
     pub(super) const fn could_meet(&self, one: usize, other: usize) -> bool {
         let (one, other) = (&self.nodes[one], &self.nodes[other]);
@@ -219,7 +285,8 @@ impl Machine {
         let (is_up, votequorum) = (node.runs(), &node.votequorum);
         let mut paths = [Path::default(); MAX_ARBITERS];
         for (arbiter, (path, cuts)) in paths.iter_mut().zip(&node.cuts).enumerate() {
-            path.is_open = *cuts == (0, 0);
+            path.has_route = *cuts == (0, 0);
+            path.is_open = path.has_route;
             if let Some(watch) = node.device.watches.get(&arbiter) {
                 path.has_ack = watch.has_ack(votequorum.ring());
                 path.has_nack = watch.has_nack(votequorum.ring());
@@ -247,6 +314,8 @@ impl Machine {
             fails_heuristics: node.failing_heuristics > 0,
             has_full_disk: node.full_disk > 0,
             is_congested: node.slow + node.congestion > 0,
+            tls: node.tls.running,
+            has_new_addresses: node.ring_network > 0,
             paths,
         }
     }

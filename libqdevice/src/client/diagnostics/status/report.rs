@@ -8,13 +8,11 @@ use crate::client::diagnostics::observer::View;
 use crate::client::link::{ServerLink, Session};
 use crate::client::local::Local;
 use crate::client::node::Node;
-use crate::client::reason::{LinkFault, Reason};
 use crate::report::{
-    ApartNode, BackingServer, CastReport, ConfiguredNode, DeviceReport, FailureCause, ForcedReport,
-    Heading, LinkFailure, LinkReport, QuorumNode, ServerChoice, StorageReport, VoteChange,
+    ApartNode, BackingServer, CastReport, ConfiguredNode, DeviceReport, ForcedReport, Heading,
+    LinkFailure, LinkReport, QuorumNode, ServerChoice, StorageReport, VoteChange,
 };
 use crate::wire::Announcement;
-use crate::wire::ReplyErrorCode;
 
 /// Returns the reply to the IPC command `json status`. The daemon adds the values that the node
 /// does not know.
@@ -247,11 +245,12 @@ fn link_report(view: &View<'_>, server: usize, wall: Wall<'_>) -> LinkReport {
         heartbeat_ms: lease.map(|lease| lease.announced().0.into()),
         has_lease: session.map(|session| session.server().lease),
         replaces_server: link.new_server(local).is_some(),
+        vote_expired: session.is_some() && link.has_own_nack(),
         connects: link.log().connects(),
         last_failure: link.log().last_failure().map(|(at, reason)| LinkFailure {
             at_ms: wall(*at),
             text: reason.to_string(),
-            cause: failure_cause(reason),
+            cause: reason.cause(),
         }),
     }
 }
@@ -264,21 +263,6 @@ fn unconnected_members(view: &View<'_>, server: usize) -> Vec<NodeId> {
     members
         .filter(|node| *node != view.local.config.node && !connected.contains(node))
         .collect()
-}
-
-fn failure_cause(reason: &Reason) -> Option<FailureCause> {
-    if let Reason::LinkLost(LinkFault::TlsFailed(_)) = reason {
-        return Some(FailureCause::Tls);
-    }
-    let Reason::InitRefused(number) = reason else {
-        return None;
-    };
-    match ReplyErrorCode::from_number(*number) {
-        Some(ReplyErrorCode::TieBreakerDiffers) => Some(FailureCause::TieBreakerDiffers),
-        Some(ReplyErrorCode::AlgorithmDiffers) => Some(FailureCause::AlgorithmDiffers),
-        Some(ReplyErrorCode::DuplicateNodeId) => Some(FailureCause::DuplicateNodeId),
-        Some(_) | None => None,
-    }
 }
 
 fn cast_report(view: &View<'_>, wall: Wall<'_>) -> CastReport {
@@ -367,11 +351,5 @@ mod tests {
         let report = device_report(&Bench::voting().node, Heading::of("test", Moment(0)), &wall);
         assert_eq!(report.history.last().unwrap().at_ms, Moment(1_005));
         assert!(report.server.keep_active_partition);
-    }
-
-    #[test]
-    fn failed_tls_is_a_cause() {
-        let reason = Reason::LinkLost(LinkFault::TlsFailed(String::new()));
-        assert_eq!(failure_cause(&reason), Some(FailureCause::Tls));
     }
 }

@@ -17,7 +17,7 @@ pub struct RunReport {
 }
 
 impl RunReport {
-    /// Returns the text of `corosync-qdevice-tool --heuristics`. `wall` formats a time as local
+    /// Returns the text of `corosync-qdevice-tool heuristics`. `wall` formats a time as local
     /// time.
     pub fn text(&self, wall: &dyn Fn(Time) -> String) -> String {
         let mut lines = vec![

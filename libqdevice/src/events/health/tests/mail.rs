@@ -405,6 +405,29 @@ fn rejection_ends_although_a_node_stays_down() {
 }
 
 #[test]
+fn rejection_outlasts_return_of_other_node() {
+    let mut world = World::healthy();
+    world.is_cut = [true, true, false];
+    world.run(60);
+    for _ in 0..3 {
+        let address = "a".into();
+        let kind = EventKind::ClientRejected { address };
+        world.note(N2, kind, Some("tls-failed"));
+        world.run(30);
+    }
+    let is_open = |world: &World| {
+        let record = last_record(world, ARBITER);
+        let problems = record["problems"].as_array().unwrap();
+        problems.contains(&json!("client-rejected"))
+    };
+    world.is_cut[N1] = false;
+    world.run(200);
+    assert!(is_open(&world));
+    world.run(200);
+    assert!(!is_open(&world));
+}
+
+#[test]
 fn node_that_is_off_is_not_called_rejected() {
     let mut world = World::healthy();
     world.is_off[N2] = true;

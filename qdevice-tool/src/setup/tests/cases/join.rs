@@ -295,15 +295,13 @@ fn stopped_node_refuses_its_connected_id() {
 /// A template has written the old file, and nobody has loaded it.
 #[test]
 fn repair_beside_a_working_daemon_leaves_no_wait() {
-    let configure = Wish::Configure(vec!["a".to_owned()], 5403);
-    for wish in [join("a", Algorithm::FfSplit), configure] {
-        let mut world = joined(2, Algorithm::FfSplit);
-        world.nodes[0].file = conf(2, "two_node: 1\n");
-        whole(&mut world, 0, &wish).unwrap();
-        world.nodes[1].switch_off();
-        world.nodes[0].boot();
-        assert!(world.can_vote(0), "{wish:?}");
-    }
+    let wish = join("a", Algorithm::FfSplit);
+    let mut world = joined(2, Algorithm::FfSplit);
+    world.nodes[0].file = conf(2, "two_node: 1\n");
+    whole(&mut world, 0, &wish).unwrap();
+    world.nodes[1].switch_off();
+    world.nodes[0].boot();
+    assert!(world.can_vote(0));
 }
 
 /// Earlier releases have left such a file.
@@ -410,12 +408,7 @@ fn join_checks_a_device_from_an_editor() {
 
 #[test]
 fn join_replaces_a_lost_device_by_no_other_one() {
-    let configure = Wish::Configure(vec!["copy".to_owned()], 5403);
-    for wish in [
-        join("copy", Algorithm::FfSplit),
-        join("a", Algorithm::Lms),
-        configure,
-    ] {
+    for wish in [join("copy", Algorithm::FfSplit), join("a", Algorithm::Lms)] {
         let mut world = joined(2, Algorithm::FfSplit);
         world.nodes[0].file = conf(2, "");
         let refusal = whole(&mut world, 0, &wish).unwrap_err();

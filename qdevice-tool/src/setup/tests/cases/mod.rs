@@ -1,12 +1,12 @@
 //! Single situations, by command.
 
 mod arbiters;
-mod configure;
 mod join;
 mod judge;
 mod no_record;
 mod remove;
 mod take_over;
+mod tls;
 
 use super::world::World;
 use super::{Run, cluster, join, run};

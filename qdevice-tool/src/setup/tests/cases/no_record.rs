@@ -25,9 +25,8 @@ fn change_without_agreement_waits() {
         take_over: true,
         ..Join::default()
     });
-    let configure = Wish::Configure(vec!["copy".to_owned()], 5403);
     let other_ca = join("other", Algorithm::FfSplit);
-    for wish in [other_ca, take_over, set("copy"), configure] {
+    for wish in [other_ca, take_over, set("copy")] {
         for has_agreement in [false, true] {
             let mut world = joined(2, Algorithm::FfSplit);
             world.has_agreements = has_agreement;

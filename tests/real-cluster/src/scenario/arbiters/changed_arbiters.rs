@@ -92,7 +92,7 @@ fn arbiter_returns(stage: &Stage<'_>) -> Result<Outcome> {
         load(cluster, 1, &with_hosts(second.to_owned()))?;
         let socket = socket(1);
         interrupt::until("the new arbiter to take over", EVENT_TIMEOUT, || {
-            let options = ["--take-over", "-c", "test", "-p", &socket];
+            let options = ["take-over", "test", "--yes", "-p", &socket];
             let done = cluster.qnetd_tool(Side::Ours, &options)?;
             Ok((done.code == Some(0)).then_some(()))
         })?;

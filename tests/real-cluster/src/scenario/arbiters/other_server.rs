@@ -30,12 +30,12 @@ pub(super) fn scenarios() -> Vec<Scenario> {
         ),
         Scenario::new(
             "other-take-over-node",
-            "node 2 serves until the old arbiter stops; --take-over on node 1, which was long cut off, waits for its lease",
+            "node 2 serves until the old arbiter stops; take-over on node 1, which was long cut off, waits for its lease",
             only_ours(|stage| take_over(stage, ask_node)),
         ),
         Scenario::new(
             "other-take-over-server",
-            "the same with --take-over on the new server",
+            "the same with take-over on the new server",
             only_ours(|stage| take_over(stage, ask_server)),
         ),
         Scenario::new(
@@ -76,8 +76,8 @@ fn second_address(stage: &Stage<'_>) -> Result<Outcome> {
         cluster.heal()?;
         let log = fs::read_to_string(cluster.node(2)?.qdevice()?.output())?;
         ensure!(
-            log.contains("The alternative address leads to a different arbiter"),
-            "node 2 has not tried the other address"
+            log.contains("has used this arbiter with TLS before"),
+            "node 2 has not tried and refused the other address"
         );
         split(cluster, &[1], &[2])?;
         wait_for_service(cluster, &[1])?;
@@ -106,7 +106,7 @@ fn take_over(stage: &Stage<'_>, ask: fn(&Cluster) -> Result<Finished>) -> Result
 
         arbiters.kill(OLD)?;
         let asked = Moment::now();
-        ask(cluster)?.success("--take-over")?;
+        ask(cluster)?.success("take-over")?;
         outcome.add("node 1 in", wait_for_service(cluster, &[1])?.since(asked));
         wait_for_no_quorum(cluster, &[2]).map(drop)
     })
@@ -150,12 +150,12 @@ fn take_over_with_wait_for_all(stage: &Stage<'_>) -> Result<Outcome> {
 }
 
 fn ask_node(cluster: &Cluster) -> Result<Finished> {
-    let asked = cluster.qdevice_tool(1, Side::Ours, &["--take-over"])?;
-    ensure!(asked.stderr.contains("causes split brain"), "{asked:?}");
+    let asked = cluster.qdevice_tool(1, Side::Ours, &["take-over", "--yes"])?;
+    ensure!(asked.stdout.contains("causes split brain"), "{asked:?}");
     Ok(asked)
 }
 
 fn ask_server(cluster: &Cluster) -> Result<Finished> {
     let socket = arbiters::socket(NEW);
-    cluster.qnetd_tool(Side::Ours, &["--take-over", "-c", CLUSTER, "-p", &socket])
+    cluster.qnetd_tool(Side::Ours, &["take-over", CLUSTER, "--yes", "-p", &socket])
 }

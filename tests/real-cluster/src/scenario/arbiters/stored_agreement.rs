@@ -64,7 +64,7 @@ pub(super) fn scenarios() -> Vec<Scenario> {
         ),
         Scenario::new(
             "stored-take-over",
-            "node 2 and the arbiter are lost; --take-over on node 1 lets a new C arbiter count, and node 2 follows",
+            "node 2 and the arbiter are lost; take-over on node 1 lets a new C arbiter count, and node 2 follows",
             only_ours(take_over),
         )
         .against_c(),
@@ -376,7 +376,7 @@ fn take_over(stage: &Stage<'_>) -> Result<Outcome> {
             .settle("node 1 has no quorum", EVENT_TIMEOUT, waits)?;
 
         let asked = interrupt::until("the node to accept the take-over", RECOVERY, || {
-            let (asked, options) = (Moment::now(), ["--take-over"]);
+            let (asked, options) = (Moment::now(), ["take-over", "--yes"]);
             let done = cluster.qdevice_tool(1, Side::Ours, &options)?;
             Ok((done.code == Some(0)).then_some(asked))
         })?;
@@ -391,7 +391,7 @@ fn take_over(stage: &Stage<'_>) -> Result<Outcome> {
     })
 }
 
-/// Time from `--take-over` to quorum that docs/guide/lost-arbiter.md promises.
+/// Time from `take-over` to quorum that docs/guide/lost-arbiter.md promises.
 const TAKE_OVER: Duration = Duration::from_secs(20);
 
 /// Names the new arbiter in corosync.conf, reloads it and restarts the qdevices.

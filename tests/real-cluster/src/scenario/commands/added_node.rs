@@ -65,7 +65,7 @@ fn add_and_remove(stage: &Stage<'_>) -> Result<Outcome> {
             .settle("two nodes are left", EVENT_TIMEOUT, |now| {
                 now.all(&[1, 2], |s| (s.expected, s.total) == (votes, votes))
             })?;
-        let report = examine(cluster, &["--doctor"])?.stdout;
+        let report = examine(cluster, &["doctor"])?.stdout;
         ensure!(!report.contains("ERROR"), "{report}");
         Ok(())
     })

@@ -106,7 +106,7 @@ fn left_registration(stage: &Stage<'_>) -> Result<Outcome> {
         );
         let failed = cluster.node(2)?.host().run("sh", &["-c", &start])?;
         ensure!(failed.code == Some(1), "{failed:?}");
-        let quorum = on_node(cluster, 2, "--quorum")?;
+        let quorum = on_node(cluster, 2, "quorum")?;
         ensure!(quorum.to_string().contains("registered"), "{quorum}");
 
         let token = token(cluster, cluster.qnetd_host(), CLUSTER, &QNETD.to_string())?;

@@ -40,12 +40,12 @@ pub(super) fn scenarios() -> Vec<Scenario> {
         ),
         scenario(
             "mistake-named-twice",
-            "arbiters set and --configure refuse one server under two names or addresses",
+            "arbiters set refuses one server under two names or addresses",
             named_twice,
         ),
         scenario(
             "mistake-algorithm",
-            "node 1 joins with lms; node 2 refuses ffsplit and --configure before any change, and takes lms without the option",
+            "node 1 joins with lms; node 2 refuses ffsplit before any change, and takes lms without the option",
             other_algorithm,
         ),
         scenario(
@@ -207,20 +207,12 @@ fn named_twice(stage: &Stage<'_>) -> Result<Outcome> {
     with_nodes(stage, 2, "", |cluster, join| {
         both_join(cluster, join)?;
         name_arbiter(cluster)?;
-        let (second, file) = (addresses(2)[1].to_string(), conf_of(cluster, 1)?);
+        let second = addresses(2)[1].to_string();
         let add = format!("ip address add {second}/24 dev eth0");
         run_tool(cluster, cluster.qnetd_host(), &add)?;
         for other in ["arbiter", &second, &format!("::ffff:{QNETD}")] {
             let set = format!("arbiters set {QNETD} {other} --yes");
             expect_no_change(cluster, 1, &set, "are the same machine")?;
-            let configure =
-                format!("! corosync-qdevice-net-certutil --configure {QNETD} {other} 2>&1");
-            let refusal = type_on(cluster, 1, &configure)?;
-            ensure!(refusal.contains("are the same machine"), "{refusal}");
-            ensure!(
-                conf_of(cluster, 1)? == file,
-                "--configure has changed the file"
-            );
         }
         let log = run_tool(
             cluster,
@@ -245,9 +237,6 @@ fn other_algorithm(stage: &Stage<'_>) -> Result<Outcome> {
         let other = format!("{join} --algorithm ffsplit");
         let reason = "The other nodes use the algorithm lms";
         expect_no_change(cluster, 2, &other, reason)?;
-        let configure = format!("! corosync-qdevice-net-certutil --{join} --configure 2>&1");
-        let refusal = type_on(cluster, 2, &configure)?;
-        ensure!(refusal.contains(reason), "{refusal}");
         expect_state(&on_node(cluster, 2, join)?, "voting")?;
         ensure!(
             conf_of(cluster, 1)? == conf_of(cluster, 2)?,

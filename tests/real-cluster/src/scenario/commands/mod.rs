@@ -9,9 +9,9 @@ mod long_waits;
 mod marker;
 mod mistakes;
 mod refusals;
-mod released;
 mod removal_mistakes;
 mod removed_device;
+mod turn_tls_on;
 mod unusual_sites;
 mod usual_use;
 
@@ -25,7 +25,6 @@ pub(super) fn scenarios() -> Vec<Scenario> {
         removal_mistakes::scenarios(),
         last_node::scenarios(),
         unusual_sites::scenarios(),
-        released::scenarios(),
         copied_arbiter::scenarios(),
         first_vote::scenarios(),
         long_waits::scenarios(),
@@ -33,6 +32,7 @@ pub(super) fn scenarios() -> Vec<Scenario> {
         removed_device::scenarios(),
         added_node::scenarios(),
         marker::scenarios(),
+        turn_tls_on::scenarios(),
     ];
     groups.into_iter().flatten().collect()
 }

@@ -52,7 +52,6 @@ pub(super) const TASKS: [Task; 10] = [
         "force",
         &[
             "corosync-qdevice-tool force-quorum",
-            "corosync-qdevice-net-certutil --configure $NEW",
             "corosync-qdevice-net-certutil --join $TOKEN",
         ],
     ),

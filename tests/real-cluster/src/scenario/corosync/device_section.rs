@@ -73,7 +73,7 @@ fn add(cluster: &mut Cluster, conf: &str, outcome: &mut Outcome) -> Result<()> {
     let started = cluster.node(1)?.host().run(&path, &[])?;
     ensure!(started.code == Some(0), "{started:?}");
     cluster.start_qdevice(2)?;
-    let waited = cluster.qdevice_tool(1, Side::Ours, &["--wait", "1"])?;
+    let waited = cluster.qdevice_tool(1, Side::Ours, &["wait", "1"])?;
     let missing = "n1 has no active quorum device\nn2 has no active quorum device\n";
     ensure!(
         waited.code == Some(1) && waited.stdout == missing,
@@ -81,7 +81,7 @@ fn add(cluster: &mut Cluster, conf: &str, outcome: &mut Outcome) -> Result<()> {
     );
     reload(cluster)?;
     let reloaded = Moment::now();
-    let waited = cluster.qdevice_tool(1, Side::Ours, &["--wait", "30"])?;
+    let waited = cluster.qdevice_tool(1, Side::Ours, &["wait", "30"])?;
     ensure!(
         waited.code == Some(0) && waited.stderr.is_empty(),
         "{waited:?}"

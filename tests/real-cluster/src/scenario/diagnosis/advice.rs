@@ -1,4 +1,4 @@
-//! Lets `corosync-qdevice-tool --doctor` explain problems, and follows its advice.
+//! Lets `corosync-qdevice-tool doctor` explain problems, and follows its advice.
 
 use crate::arbiters::Arbiters;
 use crate::cluster::{Cluster, EVENT_TIMEOUT, Place};
@@ -66,29 +66,29 @@ fn split(stage: &Stage<'_>) -> Result<Outcome> {
         cluster.votes().settle("node 2 is quorate alone", EVENT_TIMEOUT, |now| {
             now.node(2).in_service() && now.node(2).total == 2 && !now.node(1).has(Flag::Quorate)
         })?;
-        let shown = examine(cluster, &["--doctor"])?;
+        let shown = examine(cluster, &["doctor"])?;
         let first = "ERROR    No quorum. This partition was denied the vote by ";
         ensure!(shown.stdout.starts_with(first) && shown.code == Some(2), "{shown:?}");
         cluster.node(1)?.host().succeed("corosync-cfgtool", &["-s"])?;
-        let server = cluster.qnetd_tool(Side::Ours, &["--doctor"])?.stdout;
+        let server = cluster.qnetd_tool(Side::Ours, &["doctor"])?.stdout;
         let found = "ERROR    Cluster \"test\" is split into n1 | n2: n2 has the vote";
         ensure!(server.contains(found), "{server}");
-        says(cluster, "--history", "does not have the vote, because the arbiter has not chosen")?;
-        says(cluster, "--explain", "because the arbiter has not chosen this node's partition")?;
-        says(cluster, "--forecast", "Now: No quorum. This partition was denied the vote by ")?;
+        says(cluster, "history", "does not have the vote, because the arbiter has not chosen")?;
+        says(cluster, "explain", "because the arbiter has not chosen this node's partition")?;
+        says(cluster, "forecast", "Now: No quorum. This partition was denied the vote by ")?;
         // The only cluster needs no name.
-        cluster.qnetd_tool(Side::Ours, &["--explain"])?.success("--explain")?;
-        let asked = cluster.qnetd_tool(Side::Ours, &["--what-if", "1"])?.success("--what-if")?;
+        cluster.qnetd_tool(Side::Ours, &["explain"])?.success("explain")?;
+        let asked = cluster.qnetd_tool(Side::Ours, &["what-if", "1"])?.success("what-if")?;
         ensure!(asked.contains("n2 is down in this simulation."), "{asked}");
         cluster.heal()?;
         cluster.wait_for_all_votes()?;
-        says(cluster, "--forecast", "If the nodes lose contact  n2 continues after about 2 s, n1 stops")?;
+        says(cluster, "forecast", "If the nodes lose contact  n2 continues after about 2 s, n1 stops")?;
 
         cluster.isolate(Place::Node(2))?;
         wait_for_service(cluster, &[1])?;
-        says(cluster, "--doctor", "WARNING  n2 is down or cut off\n")?;
+        says(cluster, "doctor", "WARNING  n2 is down or cut off\n")?;
         let now = "Now: n2 is down or cut off. If the arbiter fails, everything stops. Fix: start n2, or repair its network\n";
-        says(cluster, "--forecast", now)
+        says(cluster, "forecast", now)
     })
 }
 
@@ -108,7 +108,7 @@ fn old_address(stage: &Stage<'_>) -> Result<Outcome> {
         let found = format!(
             "ERROR    corosync-qdevice is still using old settings: host {old} instead of {new}\n"
         );
-        says(cluster, "--doctor", &found)?;
+        says(cluster, "doctor", &found)?;
         // The doctor proposes this.
         cluster
             .node(1)?
@@ -119,7 +119,7 @@ fn old_address(stage: &Stage<'_>) -> Result<Outcome> {
         }
         let counted = format!("All nodes are using the vote of {new}");
         interrupt::until("the new address counts", EVENT_TIMEOUT, || {
-            let shown = examine(cluster, &["--doctor"])?.stdout;
+            let shown = examine(cluster, &["doctor"])?.stdout;
             let is_new = shown.contains(&counted) && !shown.contains("ERROR");
             Ok(is_new.then_some(()))
         })
@@ -144,13 +144,13 @@ fn endless_heuristics(stage: &Stage<'_>) -> Result<Outcome> {
         cluster.boot()?;
         let finding = "WARNING  Heuristics command c1 timed out: /bin/sleep.";
         interrupt::until("finding about the command", EVENT_TIMEOUT, || {
-            let shown = examine(cluster, &["--doctor"])?.stdout;
+            let shown = examine(cluster, &["doctor"])?.stdout;
             Ok(shown.contains(finding).then_some(()))
         })?;
-        says(cluster, "--doctor", finding)?;
+        says(cluster, "doctor", finding)?;
         says(
             cluster,
-            "--forecast",
+            "forecast",
             "If n2 fails                n1 continues after about 3 s
 ",
         )?;
@@ -187,7 +187,7 @@ fn endless_heuristics(stage: &Stage<'_>) -> Result<Outcome> {
             .host()
             .succeed("corosync-cfgtool", &["-R"])?;
         interrupt::until("no finding about the command", EVENT_TIMEOUT, || {
-            let shown = examine(cluster, &["--doctor"])?.stdout;
+            let shown = examine(cluster, &["doctor"])?.stdout;
             Ok((!shown.contains("c1 timed out")).then_some(()))
         })
     })

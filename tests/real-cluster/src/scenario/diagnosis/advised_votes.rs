@@ -60,7 +60,7 @@ fn reloaded_tie_breaker(stage: &Stage<'_>) -> Result<Outcome> {
         start_with_tie_breaker(cluster)?;
         cluster.configure(conf)?;
         type_on_node(cluster, 1, "corosync-cfgtool -R")?;
-        let report = examine(cluster, &["--doctor"])?.stdout;
+        let report = examine(cluster, &["doctor"])?.stdout;
         ensure!(!report.contains("is valid"), "{report}");
         let fix = fix_of(cluster, "auto_tie_breaker")?;
         follow(cluster, &fix.context(report)?)?;
@@ -81,7 +81,7 @@ fn start_with_tie_breaker(cluster: &mut Cluster) -> Result<()> {
 fn reboot_and_split(cluster: &mut Cluster) -> Result<()> {
     type_on_node(cluster, 2, "systemctl restart corosync corosync-qdevice")?;
     wait_for_service(cluster, &NODES)?;
-    let report = examine(cluster, &["--doctor"])?.stdout;
+    let report = examine(cluster, &["doctor"])?.stdout;
     cluster.cut(&[Place::Node(1)], &[Place::Node(2), Place::Qnetd])?;
     watch_for_split_brain(cluster)?;
     ensure!(report.contains("is valid"), "{report}");
@@ -107,7 +107,7 @@ fn weighted(stage: &Stage<'_>, device_votes: u32) -> Result<Outcome> {
         if let Some(fix) = fix_of(cluster, "corosync.conf, line")? {
             follow(cluster, &fix)?;
         }
-        let report = examine(cluster, &["--doctor"])?.stdout;
+        let report = examine(cluster, &["doctor"])?.stdout;
 
         type_on_all(cluster, "systemctl stop corosync")?;
         cluster.cut(&[Place::Node(2)], &[Place::Node(1), Place::Qnetd])?;
@@ -129,7 +129,7 @@ fn wait_until_serving(cluster: &Cluster, id: u32) -> Result<()> {
 
 /// Returns the fix of the doctor's first finding that contains a text.
 fn fix_of(cluster: &Cluster, problem: &str) -> Result<Option<String>> {
-    let report = reports::validated(&examine(cluster, &["--doctor", "--json"])?.stdout)?;
+    let report = reports::validated(&examine(cluster, &["doctor", "--json"])?.stdout)?;
     let mut findings = report["findings"].as_array().into_iter().flatten();
     let found = findings.find(|one| {
         one["text"]

@@ -1,4 +1,4 @@
-//! Runs `corosync-qdevice-tool --doctor` on a node.
+//! Runs `corosync-qdevice-tool doctor` on a node.
 
 use crate::cluster::{Cluster, EVENT_TIMEOUT};
 use crate::conf::{Conf, Device, Tls};
@@ -77,7 +77,7 @@ fn two_names(stage: &Stage<'_>) -> Result<Outcome> {
             "n1 has a different cluster_name from this node. This node is withholding the vote";
         wait_for_finding(cluster, 2, yields)?;
         wait_for_finding(cluster, 1, "ERROR    n2 has a different cluster_name")?;
-        let text = cluster.qnetd_tool(Side::Ours, &["--doctor"])?.stdout;
+        let text = cluster.qnetd_tool(Side::Ours, &["doctor"])?.stdout;
         let finding = "appear to be one cluster with two names";
         ensure!(text.contains(finding), "{text}");
         Ok(())
@@ -147,7 +147,7 @@ fn doctor_with_tls(stage: &Stage<'_>) -> Result<Outcome> {
     })
 }
 
-/// Checks that a TLS failure appears in the log and in the output of `--explain`.
+/// Checks that a TLS failure appears in the log and in the output of `explain`.
 ///
 /// The log has a rate limit. It must not suppress the TLS failure, although a lost connection was
 /// logged just before.
@@ -156,7 +156,7 @@ fn reports_tls_failure_at_once(cluster: &Cluster) -> Result<()> {
         let log = fs::read_to_string(cluster.node(1)?.qdevice()?.output())?;
         Ok(log.contains(" error   Can't start TLS. ").then_some(()))
     })?;
-    let shown = examine(cluster, &["--explain"])?.stdout;
+    let shown = examine(cluster, &["explain"])?.stdout;
     let failure = shown.split_once("Last failure ").context("no failure")?.1;
     ensure!(failure.contains(" ago: Can't start TLS. "), "{shown}");
     Ok(())
@@ -182,7 +182,7 @@ fn at_server(before: &str, after: &str) -> String {
 /// Waits until the doctor exits with this code. The daemon may need a moment to connect.
 fn ends_with(cluster: &Cluster, exit_code: i32) -> Result<()> {
     interrupt::until("expected exit code of the doctor", EVENT_TIMEOUT, || {
-        let output = examine(cluster, &["--doctor"])?;
+        let output = examine(cluster, &["doctor"])?;
         Ok((output.code == Some(exit_code)).then_some(()))
     })
 }

@@ -150,20 +150,20 @@ fn check_order(all: &[Heard]) -> Result<()> {
     Ok(())
 }
 
-/// Starts our tool with `--watch --json` on qnetd's host.
+/// Starts our tool with `watch --json` on qnetd's host.
 fn watch(cluster: &Cluster) -> Result<Follower<Value>> {
     let path = cluster.programs().path(Side::Ours, Program::QnetdTool);
     let mut command = cluster
         .qnetd_host()
         .command(path.map_err(|why| anyhow!(why))?);
-    command.args(["--watch", "--json"]);
+    command.args(["watch", "--json"]);
     let mut lines = Follower::start(&mut command, |line| serde_json::from_str(line).ok())?;
     let begun = lines.until(SHORT_TIMEOUT, |seen: &[Value]| !seen.is_empty());
-    ensure!(begun, "--watch prints nothing");
+    ensure!(begun, "watch prints nothing");
     Ok(lines)
 }
 
-/// Checks that `--watch` prints every event, and the same changes as the D-Bus signals.
+/// Checks that `watch` prints every event, and the same changes as the D-Bus signals.
 ///
 /// Each event must match the JSON schema.
 fn check_completeness(lines: &mut Follower<Value>, all: &[Heard]) -> Result<()> {
@@ -177,7 +177,7 @@ fn check_completeness(lines: &mut Follower<Value>, all: &[Heard]) -> Result<()> 
             .filter_map(|line| line["sequence"].as_u64())
             .any(|number| number >= last)
     });
-    ensure!(came, "--watch did not print event {last}");
+    ensure!(came, "watch did not print event {last}");
     let received: BTreeSet<u64> = all.iter().filter_map(Heard::sequence).collect();
     let first = received
         .first()
@@ -186,12 +186,12 @@ fn check_completeness(lines: &mut Follower<Value>, all: &[Heard]) -> Result<()> 
     let mut expected = None;
     for line in lines.seen() {
         let fits = Schema::strict().check(line);
-        fits.map_err(|why| anyhow!("--watch: {why} in {line}"))?;
+        fits.map_err(|why| anyhow!("watch: {why} in {line}"))?;
         let Some(number) = line["sequence"].as_u64() else {
             continue;
         };
         let follows = expected.is_none_or(|expected| expected == number);
-        ensure!(follows, "--watch: {expected:?} is missing before {line}");
+        ensure!(follows, "watch: {expected:?} is missing before {line}");
         expected = Some(number + 1);
         let event = line["event"].as_str().unwrap_or_default();
         let is_news = !matches!(
@@ -202,7 +202,7 @@ fn check_completeness(lines: &mut Follower<Value>, all: &[Heard]) -> Result<()> 
                 | "health-reported"
         );
         let is_there = !(first..=last).contains(&number) || is_news == received.contains(&number);
-        ensure!(is_there, "the bus and --watch differ about {line}");
+        ensure!(is_there, "the bus and watch differ about {line}");
     }
     Ok(())
 }

@@ -142,10 +142,7 @@ fn old_timeout(stage: &Stage<'_>) -> Result<Outcome> {
             &of_guide("SBD without a disk", "SBD_WATCHDOG_TIMEOUT")?,
         )?;
         let not_restarted = expect_refusal(cluster, 1, &confirmed, "sbd reads its settings");
-        let configure = format!("! corosync-qdevice-net-certutil --{join} --configure 2>&1");
-        let configured = run_tool(cluster, cluster.node(1)?.host(), &configure);
         sbd.expect_no_reset(SHORT.1)?;
-        ensure!(configured?.contains("sbd reads its settings"));
         too_short.and(not_restarted)?;
 
         let sbd = restart(cluster, sbd, "true")?;

@@ -94,7 +94,7 @@ fn split(stage: &Stage<'_>) -> Result<Outcome> {
         if stage.pairing.qdevice == Side::Ours {
             let forecast = service
                 .cluster()
-                .qdevice_tool(1, Side::Ours, &["--forecast"])?;
+                .qdevice_tool(1, Side::Ours, &["forecast"])?;
             ensure!(
                 forecast.stdout.contains("depends on the heuristics"),
                 "{forecast:?}"
@@ -162,7 +162,7 @@ fn failover(stage: &Stage<'_>) -> Result<Outcome> {
 /// failure.
 fn check_passive_is_healthy(cluster: &Cluster, id: u32) -> Result<()> {
     let tool = |args: &[&str]| cluster.qdevice_tool(id, Side::Ours, args)?.success("tool");
-    let run = tool(&["--heuristics"])?;
+    let run = tool(&["heuristics"])?;
     ensure!(run.contains("passive node"), "{run}");
     // The examples for Nagios and Prometheus raise their alerts from these two.
     let status: Value = serde_json::from_str(&tool(&["-s", "--json"])?)?;

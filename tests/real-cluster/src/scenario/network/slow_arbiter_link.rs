@@ -50,7 +50,7 @@ fn short_timeout(stage: &Stage<'_>) -> Result<Outcome> {
         }
         link.set_round_trip(900)?;
         interrupt::until("finding of the doctor", EVENT_TIMEOUT, || {
-            let text = examine(cluster, &["--doctor"])?.stdout;
+            let text = examine(cluster, &["doctor"])?.stdout;
             Ok(text.contains("ms to reply").then_some(()))
         })?;
         // The fix that the doctor proposes.

@@ -78,7 +78,7 @@ fn named_twice(stage: &Stage<'_>) -> Result<Outcome> {
         cluster.start_qnetd(&[])?;
         cluster.start_cluster()?;
         let text = interrupt::until("finding of the doctor", EVENT_TIMEOUT, || {
-            let text = examine(cluster, &["--doctor"])?.stdout;
+            let text = examine(cluster, &["doctor"])?.stdout;
             Ok(text.contains(" are the same arbiter").then_some(text))
         })?;
         ensure!(!text.contains("error code 17"), "{text}");

@@ -223,7 +223,7 @@ impl List {
         }
         let socket = socket(new.arbiter);
         interrupt::until("the new arbiter to take over", EVENT_TIMEOUT, || {
-            let options = ["--take-over", "-c", CLUSTER, "-p", &socket];
+            let options = ["take-over", CLUSTER, "--yes", "-p", &socket];
             let done = cluster.qnetd_tool(Side::Ours, &options)?;
             Ok((done.code == Some(0)).then_some(()))
         })?;

@@ -42,6 +42,14 @@ pub(in crate::scenario) fn restart_qdevices(cluster: &mut Cluster) -> Result<()>
     ids.try_for_each(|id| cluster.restart_qdevice(id, Duration::ZERO))
 }
 
+/// Stops the arbiter cleanly, and starts it with these options.
+pub(in crate::scenario) fn restart_arbiter(cluster: &mut Cluster, options: &[&str]) -> Result<()> {
+    let arbiter = cluster.take_qnetd()?;
+    arbiter.terminate()?;
+    arbiter.wait(EVENT_TIMEOUT)?;
+    cluster.start_qnetd(options)
+}
+
 /// Waits until our nodes count this arbiter alone. C nodes agree on nothing.
 pub(in crate::scenario) fn wait_for_agreement(cluster: &Cluster, index: usize) -> Result<()> {
     if cluster.pairing().qdevice == Side::C {

@@ -1,12 +1,13 @@
 //! Runs of `doctor`, and checks of its findings.
 
 use crate::cluster::{Cluster, EVENT_TIMEOUT};
+use crate::node::Node;
 use crate::process::Finished;
 use crate::program::Side;
 use crate::{interrupt, reports};
 use anyhow::{Context as _, Result, ensure};
 
-pub(in crate::scenario) const DOCTOR: [&str; 2] = ["--doctor", "--json"];
+pub(in crate::scenario) const DOCTOR: [&str; 2] = ["doctor", "--json"];
 
 /// Waits until the doctor of each node says that the other one gets its vote elsewhere.
 pub(in crate::scenario) fn wait_until_both_are_apart(cluster: &Cluster) -> Result<()> {
@@ -23,15 +24,42 @@ pub(in crate::scenario) fn wait_for_finding(
     finding: &str,
 ) -> Result<()> {
     interrupt::until(finding, EVENT_TIMEOUT, || {
-        let report = cluster.qdevice_tool(id, Side::Ours, &["--doctor"])?;
+        let report = cluster.qdevice_tool(id, Side::Ours, &["doctor"])?;
         Ok(report.stdout.contains(finding).then_some(()))
     })
+}
+
+/// Waits until `status` names an exclusion by the arbiter with this code and these texts. The log
+/// and `doctor` must then do so too.
+pub(in crate::scenario) fn wait_for_exclusion(
+    cluster: &Cluster,
+    node: &Node,
+    code: &str,
+    texts: &[&str],
+) -> Result<()> {
+    let run = |command| node.tool(cluster.programs(), Side::Ours, &[command]);
+    let has_texts = |output: &str| texts.iter().all(|text| output.contains(text));
+    let code = format!("Code: {code}");
+    interrupt::until(&format!("{texts:?} in status"), EVENT_TIMEOUT, || {
+        let status = run("status")?.stdout;
+        Ok((has_texts(&status) && status.contains(&code)).then_some(()))
+    })?;
+    let found = run("doctor")?.stdout;
+    ensure!(
+        has_texts(&found)
+            && found.matches(&code).count() == 1
+            && !found.contains("accepts connections"),
+        "{found}"
+    );
+    let log = std::fs::read_to_string(node.qdevice()?.output())?;
+    ensure!(log.lines().any(has_texts), "the log lacks {texts:?}");
+    Ok(())
 }
 
 /// Fails unless the doctor prints `finding` and exits with `exit_code`. Also checks the exit code
 /// with `--json`.
 pub(in crate::scenario) fn finds(cluster: &Cluster, exit_code: i32, finding: &str) -> Result<()> {
-    let output = examine(cluster, &["--doctor"])?;
+    let output = examine(cluster, &["doctor"])?;
     let is_found = output.stdout.lines().any(|line| line.starts_with(finding));
     ensure!(
         output.code == Some(exit_code) && is_found,

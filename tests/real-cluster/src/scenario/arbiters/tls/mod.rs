@@ -1,8 +1,10 @@
 //! Tests TLS between the daemons, with certificates from our programs and from the C programs.
 //!
-//! Also tests rejected connections. All cases use one cluster with a single node, and restart only
-//! the two daemons.
+//! Also tests rejected connections. The cases in this file use one cluster with a single node, and
+//! restart only the two daemons.
 
+mod mismatch;
+mod namesakes;
 mod turns;
 
 use crate::clock::Moment;
@@ -29,7 +31,7 @@ pub(super) fn scenarios() -> Vec<Scenario> {
         CertificateSource::Library(KeyKind::Rsa(3072)),
         CertificateSource::Library(KeyKind::P256),
     ];
-    vec![
+    let mut scenarios = vec![
         Scenario::new(
             "tls",
             "both daemons verify each other's certificates and reject invalid ones",
@@ -65,7 +67,10 @@ pub(super) fn scenarios() -> Vec<Scenario> {
             },
         )
         .by_name_only(),
-    ]
+    ];
+    scenarios.extend(mismatch::scenarios());
+    scenarios.extend(namesakes::scenarios());
+    scenarios
 }
 
 /// Certificates and TLS settings with which both daemons must accept each other.

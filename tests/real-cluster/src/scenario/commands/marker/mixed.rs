@@ -57,15 +57,8 @@ pub(super) fn scenarios() -> Vec<Scenario> {
         .by_name_only(),
         scenario(
             "mixed-take-over-later",
-            "a C arbiter and node 2 are lost; take-over and its option end the wait that arbiters set has begun",
-            |stage| {
-                beside_c_arbiter(stage, |cluster, arbiter, set| {
-                    take_over_later(cluster, arbiter, set, "take-over --yes")
-                })?;
-                beside_c_arbiter(stage, |cluster, arbiter, set| {
-                    take_over_later(cluster, arbiter, set, "--take-over")
-                })
-            },
+            "a C arbiter and node 2 are lost; take-over ends the wait that arbiters set has begun",
+            |stage| beside_c_arbiter(stage, take_over_later),
         )
         .by_name_only(),
         scenario(
@@ -192,9 +185,7 @@ fn take_over_waits_for_vote(cluster: &Cluster, arbiter: Daemon, second: &Host) -
 fn take_over_by_hand(cluster: &Cluster, arbiter: Daemon, _: &str) -> Result<()> {
     split(cluster, &[1], &[2], &[1])?;
     change_by_hand(cluster, 2)?;
-    for command in ["take-over --yes", "--take-over"] {
-        expect_refusal(cluster, 2, command, ANSWERS)?;
-    }
+    expect_refusal(cluster, 2, "take-over --yes", ANSWERS)?;
     expect_refusal(cluster, 2, "force-quorum --yes", "responding")?;
     arbiter.kill()?;
     on_node(cluster, 2, "take-over --yes")?;
@@ -233,13 +224,13 @@ fn revoked(stage: &Stage<'_>) -> Result<Outcome> {
     })
 }
 
-fn take_over_later(cluster: &Cluster, arbiter: Daemon, set: &str, take_over: &str) -> Result<()> {
+fn take_over_later(cluster: &Cluster, arbiter: Daemon, set: &str) -> Result<()> {
     arbiter.kill()?;
     type_on(cluster, 2, STOP)?;
     expect_partitions(cluster, &[1], &[], &[])?;
     expect_refusal(cluster, 1, set, "previous arbiters are off")?;
     expect_no_change(cluster, 1, "take-over", "requires confirmation")?;
-    type_on(cluster, 1, &format!("corosync-qdevice-tool {take_over}"))?;
+    type_on(cluster, 1, "corosync-qdevice-tool take-over --yes")?;
     expect_partitions(cluster, &[1], &[], &[1])
 }
 
@@ -255,7 +246,6 @@ fn take_over_on_arbiter(cluster: &Cluster, arbiter: Daemon, second: &Host) -> Re
         "! corosync-qnetd-tool doctor --json",
         "! corosync-qnetd-tool take-over test --dry-run 2>&1",
         "! corosync-qnetd-tool take-over test --yes 2>&1",
-        "! corosync-qnetd-tool --take-over -c test 2>&1",
     ] {
         let output = run_tool(cluster, second, command)?;
         ensure!(

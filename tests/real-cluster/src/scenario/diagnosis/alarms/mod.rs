@@ -213,7 +213,7 @@ fn expect_lost(site: &Site<'_>) -> Result<()> {
         ),
         (&["status", "test"], "has LOST"),
         (&["doctor"], "cluster-lost"),
-        (&["-s", "--table"], "Lost cluster"),
+        (&["status", "--table"], "Lost cluster"),
         (
             &["metrics"],
             "corosync_qnetd_cluster_lost{cluster=\"test\"} 1",

@@ -7,7 +7,6 @@ use crate::conf::CLUSTER;
 use crate::scenario::steps::administrator::edit;
 use anyhow::{Context as _, Result, ensure};
 use libqdevice::corosync_conf::{CorosyncConf, Remedy};
-use libqdevice::report::Code;
 
 /// Words that begin an alternative to the preceding steps.
 const ALTERNATIVES: [&str; 4] = [". Or", ". Alternatively", ". If", ". To keep"];
@@ -139,8 +138,7 @@ impl Reader<'_> {
             let fix = self
                 .machines
                 .until(place, "a finding with a fix", |problems| {
-                    let cause = problems.iter().find(|one| one.code != Code::TlsOptional)?;
-                    cause.remedy.clone()
+                    problems.first()?.remedy.clone()
                 })?;
             Reader {
                 here: place,

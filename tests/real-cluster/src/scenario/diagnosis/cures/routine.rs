@@ -61,7 +61,6 @@ fn routine(stage: &Stage<'_>) -> Result<Outcome> {
 
 fn set_up(machines: Machines<'_>) -> Result<()> {
     let join = machines.prepare_join()?;
-    machines.run("server", "options -s req; systemctl restart corosync-qnetd")?;
     machines.run("n1", &join)?;
     let waiting = ["Code: joining", "once all nodes join"];
     server_says(machines, &waiting)?;

@@ -119,7 +119,6 @@ fn keys(machines: Machines<'_>) -> Result<()> {
     for command in [
         "corosync-qnetd-tool status",
         "corosync-qnetd-tool doctor",
-        "corosync-qnetd-certutil --check",
         &format!("{NAGIOS} --qnetd"),
     ] {
         let text = until_printed(machines, "server", command, &[moved])?;

@@ -37,7 +37,7 @@ pub(super) fn scenarios() -> Vec<Scenario> {
         ),
         scenario(
             "verdict-configured",
-            "the certificate program has replaced two_node in the file, but corosync still runs with it",
+            "an editor has replaced two_node in the file, but corosync still runs with it",
             configured,
         ),
         scenario(
@@ -128,8 +128,16 @@ fn configured(cluster: &Cluster) -> Result<()> {
     ensure!(token.starts_with(&format!("{QNETD}/")), "{printed}");
     machines.run(
         "nodes",
-        &format!("corosync-qdevice-net-certutil --join {token} --configure"),
+        &format!("corosync-qdevice-net-certutil --join {token}"),
     )?;
+    for id in cluster.ids() {
+        edit(cluster, id, |text| {
+            let mut conf = CorosyncConf::parse(text.as_bytes());
+            // The next check fails if the device is missing.
+            let _ = conf.add_device(&QNETD.to_string(), 5403);
+            String::from_utf8_lossy(&conf.bytes()).into_owned()
+        })?;
+    }
     says(machines, "n1", &[BOTH])?;
     split_brain(cluster)?;
     cure(machines, "n1", Code::ConfConflict, &[])?;

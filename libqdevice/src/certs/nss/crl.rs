@@ -1,0 +1,132 @@
+use super::database::Database;
+use super::objects::{CLASS, map_openssl, number, raw};
+use crate::certs::CertError;
+use cryptoki::object::{Attribute, AttributeType};
+use openssl::asn1::Asn1Time;
+use openssl::stack::StackRef;
+use openssl::x509::{CrlStatus, X509Crl, X509Ref, X509RevokedRef};
+use std::cmp::Ordering;
+use std::ffi::c_ulong;
+use std::fmt;
+use std::sync::Arc;
+
+/// The certificate revocation lists (CRLs) that `crlutil` has stored in a database.
+///
+/// Their signatures are not checked, because anyone who can store a list can also store a CA. As in
+/// NSS, a list does not expire.
+#[derive(Clone, Default)]
+pub struct Crls(Vec<Arc<X509Crl>>);
+
+impl Crls {
+    /// Whether a list has the issuer and the serial number of the certificate, with a date that is
+    /// not in the future.
+    #[must_use]
+    pub fn contains(&self, certificate: &X509Ref) -> bool {
+        self.0.iter().any(|list| {
+            match list.get_by_cert(&certificate.to_owned()) {
+                CrlStatus::NotRevoked => false,
+                // NSS ignores the reason of an entry.
+                CrlStatus::Revoked(entry) | CrlStatus::RemoveFromCrl(entry) => {
+                    !Asn1Time::days_from_now(0).is_ok_and(|now| entry.revocation_date() > now)
+                }
+            }
+        })
+    }
+
+    /// Returns the number of entries in all lists.
+    #[must_use]
+    pub fn entries(&self) -> usize {
+        let entries = self.0.iter().filter_map(|list| list.get_revoked());
+        entries.map(StackRef::len).sum()
+    }
+
+    /// Returns the number of entries that `other` does not have.
+    #[must_use]
+    pub fn missing_from(&self, other: &Self) -> usize {
+        self.0.iter().map(|list| other.lacks(list)).sum()
+    }
+
+    /// Returns the number of entries of `list` that these lists do not have.
+    fn lacks(&self, list: &X509Crl) -> usize {
+        let has = |serial| {
+            self.of_same_issuer(list)
+                .any(|own| !matches!(own.get_by_serial(serial), CrlStatus::NotRevoked))
+        };
+        // A search sorts the entries of a list, so they are collected first.
+        let entries: Vec<_> = list.get_revoked().into_iter().flatten().collect();
+        let serials = entries.into_iter().map(X509RevokedRef::serial_number);
+        serials.filter(|serial| !has(serial)).count()
+    }
+
+    fn of_same_issuer(&self, list: &X509Crl) -> impl Iterator<Item = &Arc<X509Crl>> {
+        self.0.iter().filter(|own| {
+            let order = own.issuer_name().try_cmp(list.issuer_name());
+            order.is_ok_and(Ordering::is_eq)
+        })
+    }
+
+    /// Returns the lists of `other` that can replace those of the same issuer here, because they
+    /// only add entries.
+    #[must_use]
+    pub fn extensions_in(&self, other: &Self) -> Self {
+        let extends = |list: &&Arc<X509Crl>| {
+            self.lacks(list) > 0 && self.of_same_issuer(list).all(|own| other.lacks(own) == 0)
+        };
+        Self(other.0.iter().filter(extends).cloned().collect())
+    }
+}
+
+impl fmt::Debug for Crls {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Crls with {} entries", self.entries())
+    }
+}
+
+impl Database {
+    /// Returns the revocation lists in the database.
+    pub fn crls(&self) -> Result<Crls, CertError> {
+        let mut lists = Vec::new();
+        for object in self.find(&[number(CLASS, NSS_CRL), Attribute::Token(true)])? {
+            for attribute in self.read(object, &[AttributeType::Value])? {
+                let Attribute::Value(der) = attribute else {
+                    continue;
+                };
+                let list = X509Crl::from_der(&der).map_err(|_| CertError::File {
+                    path: self.dir().to_owned(),
+                    reason: "a revocation list in the database is invalid. Replace it with crlutil"
+                        .to_owned(),
+                })?;
+                lists.push(Arc::new(list));
+            }
+        }
+        Ok(Crls(lists))
+    }
+
+    /// Stores revocation lists. Each replaces the list of the same issuer, as with `crlutil`.
+    pub fn import_crls(&self, lists: &Crls) -> Result<(), CertError> {
+        for list in &lists.0 {
+            let issuer = Attribute::Subject(map_openssl(list.issuer_name().to_der())?);
+            for old in self.find(&[number(CLASS, NSS_CRL), issuer.clone()])? {
+                self.session()
+                    .destroy_object(old)
+                    .map_err(self.failed("replacing a revocation list"))?;
+            }
+            let template = [
+                number(CLASS, NSS_CRL),
+                Attribute::Token(true),
+                issuer,
+                Attribute::Value(map_openssl(list.to_der())?),
+                // NSS does not find a list that lacks this attribute.
+                raw(URL, Vec::new()),
+                raw(IS_KEY_REVOCATION_LIST, vec![0]),
+            ];
+            self.create_object(&template, "storing a revocation list")?;
+        }
+        Ok(())
+    }
+}
+
+// [NSS lib/util/pkcs11n.h]
+const NSS_CRL: c_ulong = 0xCE53_4351;
+const URL: c_ulong = 0xCE53_4351;
+const IS_KEY_REVOCATION_LIST: c_ulong = 0xCE53_4358;

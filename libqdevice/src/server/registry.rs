@@ -1,0 +1,227 @@
+//! Decides which clients may use the name of a cluster, and remembers the facts that this needs
+//! while the cluster is away.
+//!
+//! A refusal can only keep a client from the vote, and a displaced client is a lost node to the
+//! guard. So a fault here cannot give the vote to two partitions.
+
+use super::cluster::{Candidate, Cluster, Session};
+use super::{Protection, Refusal, ServerConfig};
+use crate::base::{
+    ClusterName, Diagnostic, Millis, RingAddresses, StoredFault, Time, TlsSupport, parse_stored,
+};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+/// Facts about the clusters that have used this server. Clusters of C nodes have no entry.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
+pub(super) struct Registry {
+    entries: BTreeMap<ClusterName, Entry>,
+    /// First attempt of a client with other ring addresses since the known nodes have left.
+    challenged_at: BTreeMap<ClusterName, Time>,
+    is_changed: Diagnostic<bool>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
+#[serde(default)]
+struct Entry {
+    /// Whether verified nodes have reported `tls: required`.
+    requires_tls: bool,
+    addresses: RingAddresses,
+    /// Whether `addresses` come from a verified node.
+    is_verified: bool,
+    /// Whether the nodes know this server as one without an identity, because they first met it
+    /// with `-s off`.
+    is_anonymous: bool,
+}
+
+impl Registry {
+    /// Checks whether a client may use the name of a cluster, whose connected nodes are `cluster`.
+    ///
+    /// If a verified client passes, the caller must disconnect any unverified ones.
+    ///
+    /// # Errors
+    ///
+    /// The name belongs to nodes with a certificate, or to nodes with other ring addresses.
+    pub(super) fn check(
+        &mut self,
+        name: &ClusterName,
+        candidate: &Candidate<'_>,
+        cluster: Option<&Cluster>,
+        now: Time,
+        config: &ServerConfig,
+    ) -> Result<(), Refusal> {
+        let is_verified = candidate.protection == Protection::Verified;
+        let entry = self.entries.get(name);
+        if !is_verified && cluster.is_some_and(Cluster::is_verified) {
+            return Err(Refusal::CertificateInUse);
+        }
+        if !is_verified && config.verifies() && entry.is_some_and(|entry| entry.requires_tls) {
+            return Err(Refusal::ClusterRequiresTls);
+        }
+        let Some(own) = candidate.ring_addresses() else {
+            return Ok(());
+        };
+        // The statements of unverified clients never hold up a verified node.
+        let peers = cluster.filter(|cluster| cluster.is_verified() == is_verified);
+        let mut lists = sessions(peers)
+            .filter_map(Session::ring_addresses)
+            .peekable();
+        if lists.peek().is_some() {
+            if lists.any(|list| list.overlaps(own)) {
+                return Ok(());
+            }
+            return Err(Refusal::OtherAddresses);
+        }
+        let is_stranger = entry.is_some_and(|entry| {
+            (entry.is_verified || !is_verified)
+                && !entry.addresses.is_empty()
+                && !entry.addresses.overlaps(own)
+        });
+        if is_stranger {
+            // The wait begins with this attempt, because an outage of the server's network keeps a
+            // copy away for just as long as the original.
+            let since = *self.challenged_at.entry(name.clone()).or_insert(now);
+            if now < since.after(precedence(candidate.heartbeat)) {
+                return Err(Refusal::KnownAddressesFirst);
+            }
+        }
+        Ok(())
+    }
+
+    /// Records the statements of a cluster's nodes, after `latest` has been admitted or has sent a
+    /// new profile.
+    pub(super) fn learn(&mut self, cluster: &Cluster, latest: &Session, config: &ServerConfig) {
+        let name = cluster.name();
+        let is_verified = cluster.is_verified();
+        let old = self.entries.get(name);
+        let limit = if is_verified {
+            MAX_ENTRIES
+        } else {
+            MAX_UNVERIFIED_ENTRIES
+        };
+        if old.is_none() && (!latest.is_extended() || self.entries.len() >= limit) {
+            return;
+        }
+        let mut new = old.cloned().unwrap_or_default();
+        new.is_anonymous = self.is_anonymous(name, config);
+        if !is_verified {
+            // If this was set, the administrator has turned verification off for this server.
+            new.requires_tls = false;
+        } else if latest.profile().is_some() {
+            new.requires_tls = sessions(Some(cluster))
+                .filter_map(Session::profile)
+                .any(|profile| profile.tls == TlsSupport::Required);
+        }
+        if let Some(addresses) = latest.ring_addresses() {
+            new.addresses = addresses.clone();
+            new.is_verified = is_verified;
+            self.challenged_at.remove(name);
+        }
+        if old != Some(&new) {
+            self.entries.insert(name.clone(), new);
+            *self.is_changed = true;
+        }
+    }
+
+    /// Whether the server presents itself to a cluster without its identity.
+    ///
+    /// Nodes can only accept another identity while all of them are present, so a change of `-s`
+    /// must not change the one that they receive.
+    pub(super) fn is_anonymous(&self, name: &ClusterName, config: &ServerConfig) -> bool {
+        match self.entries.get(name) {
+            Some(entry) => entry.is_anonymous,
+            None => config.tls == TlsSupport::Unsupported,
+        }
+    }
+
+    /// Records that the nodes of a cluster have been told the server's identity.
+    pub(super) fn on_identity_sent(&mut self, name: &ClusterName) {
+        if let Some(entry) = self.entries.get_mut(name) {
+            entry.is_anonymous = false;
+            *self.is_changed = true;
+        }
+    }
+
+    /// Removes a cluster. Returns whether it was known.
+    pub(super) fn forget(&mut self, name: &ClusterName) -> bool {
+        self.challenged_at.remove(name);
+        let was_known = self.entries.remove(name).is_some();
+        *self.is_changed |= was_known;
+        was_known
+    }
+
+    pub(super) fn take_changed(&mut self) -> bool {
+        std::mem::take(&mut *self.is_changed)
+    }
+
+    pub(super) fn to_stored(&self) -> StoredRegistry {
+        let clusters = self.entries.iter().map(|(name, entry)| {
+            let (name, name_hex) = name.to_text();
+            StoredEntry {
+                name,
+                name_hex,
+                entry: entry.clone(),
+            }
+        });
+        StoredRegistry {
+            version: VERSION,
+            clusters: clusters.collect(),
+        }
+    }
+
+    pub(super) fn from_stored(stored: StoredRegistry) -> Self {
+        let entries = stored.clusters.into_iter().map(|stored| {
+            let name = ClusterName::of_text(&stored.name, stored.name_hex.as_deref());
+            (name, stored.entry)
+        });
+        Self {
+            entries: entries.collect(),
+            ..Self::default()
+        }
+    }
+}
+
+fn sessions(cluster: Option<&Cluster>) -> impl Iterator<Item = &Session> {
+    let all = cluster.into_iter().flat_map(Cluster::sessions);
+    all.map(|(_, session)| session)
+}
+
+/// Returns how long the known addresses keep their precedence. By default, one heartbeat is the
+/// time limit of a node's attempt to connect, and the next attempt follows within half of one.
+fn precedence(heartbeat: Millis) -> Millis {
+    Millis(heartbeat.0.saturating_mul(4)).max(MIN_PRECEDENCE)
+}
+
+const MIN_PRECEDENCE: Millis = Millis(30_000);
+
+/// Number of entries at which a cluster without certificates is no longer added. Anybody can make
+/// up names, and that must not keep out the clusters with certificates.
+const MAX_UNVERIFIED_ENTRIES: usize = 10_000;
+const MAX_ENTRIES: usize = 100_000;
+
+/// Contents of the file in which the server remembers its clusters across restarts and reboots.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct StoredRegistry {
+    version: u64,
+    clusters: Vec<StoredEntry>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+struct StoredEntry {
+    name: String,
+    /// Name in hexadecimal, if it is not valid UTF-8.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    name_hex: Option<String>,
+    #[serde(flatten)]
+    entry: Entry,
+}
+
+impl StoredRegistry {
+    /// Parses the contents of the file.
+    pub fn from_text(text: &[u8]) -> Result<Self, StoredFault> {
+        parse_stored(text, &[VERSION])
+    }
+}
+
+/// Format version. Increase it for every change that an older program would misread.
+const VERSION: u64 = 1;

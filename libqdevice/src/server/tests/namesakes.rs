@@ -1,0 +1,354 @@
+//! Clients that use the name of another cluster.
+
+use super::*;
+use crate::base::NodeProfile;
+use crate::server::StoredRegistry;
+use crate::wire::ReplyErrorCode;
+
+const REAL: &str = "10.0.0.1 10.0.0.2";
+const COPY: &str = "10.9.0.1 10.9.0.2";
+
+/// A client of cluster `K`. It has a certificate unless its setting is `tls: off`.
+#[derive(Clone, Copy)]
+struct Client {
+    tls: TlsSupport,
+    /// `None` for a C node.
+    addresses: Option<&'static str>,
+}
+
+const fn ours(tls: TlsSupport, addresses: &'static str) -> Client {
+    Client {
+        tls,
+        addresses: Some(addresses),
+    }
+}
+
+const REQUIRED: Client = ours(TlsSupport::Required, REAL);
+const ON: Client = ours(TlsSupport::Supported, REAL);
+const OFF: Client = ours(TlsSupport::Unsupported, REAL);
+const STAGING: Client = ours(TlsSupport::Unsupported, COPY);
+const CLONE: Client = ours(TlsSupport::Required, COPY);
+const C_ON: Client = Client {
+    addresses: None,
+    ..ON
+};
+const C_OFF: Client = Client {
+    addresses: None,
+    ..OFF
+};
+
+#[derive(Debug, PartialEq)]
+enum Outcome {
+    Admitted,
+    Refused(ReplyErrorCode),
+    ClosedSilently,
+}
+use Outcome::{Admitted, ClosedSilently, Refused};
+
+impl Client {
+    fn profile(self) -> Option<NodeProfile> {
+        Some(NodeProfile::new(
+            self.tls,
+            self.addresses?.to_owned().into(),
+        ))
+    }
+
+    /// Connects as `node`. Returns the actions that follow INIT.
+    fn init(self, bench: &mut Bench, peer: u64, node: u32) -> Vec<Action> {
+        bench.connect_named(peer, "K");
+        if self.tls != TlsSupport::Unsupported {
+            bench.send(peer, start_tls(2));
+            bench.handle(tls_up(peer, Some("K")));
+        }
+        let profile = self.profile();
+        bench.send(
+            peer,
+            Message::Init(Init {
+                profile,
+                ..init(node)
+            }),
+        )
+    }
+
+    fn connect(self, bench: &mut Bench, peer: u64, node: u32) -> Outcome {
+        let actions = self.init(bench, peer, node);
+        if actions == [Action::Close { peer: PeerId(peer) }] {
+            return ClosedSilently;
+        }
+        match error_of(&actions[actions.len() - 1..]).unwrap() {
+            0 => Admitted,
+            code => Refused(ReplyErrorCode::from_number(code).unwrap()),
+        }
+    }
+
+    /// Reports the settings of this client after a reload of corosync.conf.
+    fn reload(self, bench: &mut Bench, peer: u64) {
+        let profile = self.profile();
+        bench.send(
+            peer,
+            Message::Relay(Relay {
+                profile,
+                ..Relay::default()
+            }),
+        );
+    }
+}
+
+fn server() -> Bench {
+    with_tls(TlsSupport::Supported)
+}
+
+fn leave(bench: &mut Bench, peer: u64) {
+    bench.handle(Event::Gone { peer: PeerId(peer) });
+}
+
+/// Returns `next` with the registry that `bench` would have saved.
+fn restart(bench: &mut Bench, mut next: Bench) -> Bench {
+    assert!(bench.server.take_registry_changed());
+    let text = serde_json::to_vec(&bench.server.registry()).unwrap();
+    next.server
+        .restore_registry(StoredRegistry::from_text(&text).unwrap());
+    next
+}
+
+#[test]
+fn connected_certificate_excludes_plain_clients() {
+    for real in [ON, C_ON] {
+        let mut bench = server();
+        assert_eq!(real.connect(&mut bench, 1, 1), Admitted);
+        assert_eq!(C_OFF.connect(&mut bench, 2, 2), ClosedSilently);
+        assert_eq!(
+            OFF.connect(&mut bench, 3, 2),
+            Refused(ReplyErrorCode::CertificateInUse)
+        );
+        assert_eq!(real.connect(&mut bench, 4, 2), Admitted);
+    }
+}
+
+#[test]
+fn certificate_displaces_plain_clients() {
+    let mut bench = server();
+    assert_eq!(C_OFF.connect(&mut bench, 1, 1), Admitted);
+    assert_eq!(STAGING.connect(&mut bench, 2, 2), Admitted);
+    let actions = ON.init(&mut bench, 3, 1);
+    let closed = [1, 2].map(|peer| Action::Close { peer: PeerId(peer) });
+    assert_eq!(actions[..2], closed);
+    assert_eq!(error_of(&actions[2..]), Some(0));
+}
+
+#[test]
+fn invalid_request_displaces_nobody() {
+    let mut bench = server();
+    assert_eq!(OFF.connect(&mut bench, 1, 1), Admitted);
+    bench.connect_named(2, "K");
+    bench.send(2, start_tls(2));
+    bench.handle(tls_up(2, Some("K")));
+    let trial = Init {
+        node: None,
+        ..init(2)
+    };
+    assert_eq!(error_of(&bench.send(2, Message::Init(trial))), Some(7));
+    assert_eq!(OFF.connect(&mut bench, 3, 2), Admitted);
+}
+
+#[test]
+fn grant_of_displaced_client_must_expire() {
+    let mut bench = server().with_nodes(&[1, 2]);
+    assert_eq!(C_ON.connect(&mut bench, 3, 1), Admitted);
+    bench.send(3, config(&[1, 2]));
+    let alone = bench.send(3, membership(RingId::new(1, 12), &[1]));
+    assert_eq!(announced(&alone), []);
+    assert!(bench.granted().contains(&2));
+    let mut votes = Vec::new();
+    while votes.is_empty() && bench.now < 60_000 {
+        bench.send(3, Message::EchoRequest(Echo::new(9)));
+        votes = announced(&bench.advance(1_000));
+    }
+    assert_eq!(votes, [(3, Some(Vote::Ack))]);
+    assert!(bench.now > 8_000, "{}", bench.now);
+}
+
+#[test]
+fn required_tls_holds_while_nodes_are_away() {
+    let mut bench = server();
+    assert_eq!(REQUIRED.connect(&mut bench, 1, 1), Admitted);
+    leave(&mut bench, 1);
+    let restarted = restart(&mut bench, server());
+    for mut bench in [bench, restarted] {
+        bench.advance(86_400_000);
+        assert_eq!(C_OFF.connect(&mut bench, 2, 1), ClosedSilently);
+        assert_eq!(
+            OFF.connect(&mut bench, 3, 1),
+            Refused(ReplyErrorCode::ClusterRequiresTls)
+        );
+        assert!(bench.server.forget(&"K".into()));
+        assert!(bench.server.take_registry_changed());
+        assert!(!bench.server.forget(&"K".into()));
+        assert_eq!(STAGING.connect(&mut bench, 4, 1), Admitted);
+    }
+}
+
+#[test]
+fn certificate_alone_does_not_require_tls() {
+    for real in [ON, C_ON] {
+        let mut bench = server();
+        assert_eq!(real.connect(&mut bench, 1, 1), Admitted);
+        leave(&mut bench, 1);
+        assert_eq!(OFF.connect(&mut bench, 2, 1), Admitted);
+    }
+}
+
+#[test]
+fn other_tls_setting_ends_requirement() {
+    let mut bench = server();
+    assert_eq!(REQUIRED.connect(&mut bench, 1, 1), Admitted);
+    leave(&mut bench, 1);
+    assert_eq!(ON.connect(&mut bench, 2, 1), Admitted);
+    leave(&mut bench, 2);
+    assert_eq!(OFF.connect(&mut bench, 3, 1), Admitted);
+}
+
+#[test]
+fn requirement_lasts_while_one_node_reports_it() {
+    let mut bench = server();
+    assert_eq!(REQUIRED.connect(&mut bench, 1, 1), Admitted);
+    assert_eq!(ON.connect(&mut bench, 2, 2), Admitted);
+    leave(&mut bench, 1);
+    leave(&mut bench, 2);
+    // A C node states nothing.
+    assert_eq!(C_ON.connect(&mut bench, 3, 1), Admitted);
+    leave(&mut bench, 3);
+    assert_eq!(C_OFF.connect(&mut bench, 4, 1), ClosedSilently);
+}
+
+#[test]
+fn reload_with_tls_off_ends_requirement() {
+    let mut bench = server();
+    bench.connect_named(1, "K");
+    bench.send(1, start_tls(2));
+    bench.handle(tls_up(1, Some("K")));
+    let request = Init {
+        profile: REQUIRED.profile(),
+        supported_messages: Some(vec![MsgType::Relay.number()]),
+        ..leased(1)
+    };
+    bench.send(1, Message::Init(request));
+    OFF.reload(&mut bench, 1);
+    leave(&mut bench, 1);
+    assert_eq!(OFF.connect(&mut bench, 2, 1), Admitted);
+}
+
+#[test]
+fn plain_client_cannot_require_tls() {
+    let mut bench = server();
+    let request = Init {
+        profile: REQUIRED.profile(),
+        ..init(1)
+    };
+    bench.admit_with(1, "K", request);
+    leave(&mut bench, 1);
+    assert_eq!(OFF.connect(&mut bench, 2, 1), Admitted);
+}
+
+#[test]
+fn server_without_tls_ignores_requirement() {
+    let mut bench = server();
+    assert_eq!(REQUIRED.connect(&mut bench, 1, 1), Admitted);
+    let mut bench = restart(&mut bench, with_tls(TlsSupport::Unsupported));
+    assert_eq!(OFF.connect(&mut bench, 1, 1), Admitted);
+    let mut bench = restart(&mut bench, server());
+    assert_eq!(OFF.connect(&mut bench, 1, 1), Admitted);
+}
+
+const OTHER_ADDRESSES: Outcome = Refused(ReplyErrorCode::OtherAddresses);
+
+#[test]
+fn copy_is_refused_while_original_is_connected() {
+    for (real, copy) in [(REQUIRED, CLONE), (OFF, STAGING)] {
+        let mut bench = server();
+        assert_eq!(real.connect(&mut bench, 1, 1), Admitted);
+        assert_eq!(copy.connect(&mut bench, 2, 2), OTHER_ADDRESSES);
+        bench.now += 86_400_000;
+        assert_eq!(copy.connect(&mut bench, 3, 2), OTHER_ADDRESSES);
+        assert_eq!(real.connect(&mut bench, 4, 2), Admitted);
+    }
+}
+
+#[test]
+fn common_address_or_no_list_is_admitted() {
+    let mut bench = server();
+    assert_eq!(REQUIRED.connect(&mut bench, 1, 1), Admitted);
+    for (node, client) in [
+        (2, ours(TlsSupport::Required, "10.0.0.1 10.9.0.2")),
+        (3, ours(TlsSupport::Required, "")),
+        (4, C_ON),
+    ] {
+        assert_eq!(client.connect(&mut bench, node.into(), node), Admitted);
+    }
+}
+
+#[test]
+fn known_addresses_have_precedence_after_restart() {
+    let mut bench = server();
+    assert_eq!(REQUIRED.connect(&mut bench, 1, 1), Admitted);
+    let mut bench = restart(&mut bench, server());
+    // The network of the server may have been down for this long.
+    bench.advance(600_000);
+    assert_eq!(CLONE.connect(&mut bench, 1, 1), OTHER_ADDRESSES);
+    assert_eq!(REQUIRED.connect(&mut bench, 2, 1), Admitted);
+    // The copy waits again when the original leaves for the next time.
+    bench.now += 600_000;
+    leave(&mut bench, 2);
+    assert_eq!(CLONE.connect(&mut bench, 3, 1), OTHER_ADDRESSES);
+}
+
+#[test]
+fn cluster_with_new_addresses_is_admitted_later() {
+    let mut bench = server();
+    assert_eq!(REQUIRED.connect(&mut bench, 1, 1), Admitted);
+    leave(&mut bench, 1);
+    assert_eq!(CLONE.connect(&mut bench, 2, 1), OTHER_ADDRESSES);
+    // Four heartbeats of 8 s.
+    bench.advance(31_999);
+    assert_eq!(CLONE.connect(&mut bench, 3, 1), OTHER_ADDRESSES);
+    bench.advance(1);
+    assert_eq!(CLONE.connect(&mut bench, 4, 1), Admitted);
+    leave(&mut bench, 4);
+    assert_eq!(CLONE.connect(&mut bench, 5, 2), Admitted);
+}
+
+#[test]
+fn plain_addresses_do_not_delay_certificate() {
+    let mut bench = server();
+    assert_eq!(STAGING.connect(&mut bench, 1, 1), Admitted);
+    leave(&mut bench, 1);
+    assert_eq!(REQUIRED.connect(&mut bench, 2, 1), Admitted);
+}
+
+#[test]
+fn reconnect_does_not_change_registry() {
+    let mut bench = server();
+    assert_eq!(C_ON.connect(&mut bench, 1, 1), Admitted);
+    assert!(!bench.server.take_registry_changed());
+    assert_eq!(REQUIRED.connect(&mut bench, 2, 2), Admitted);
+    assert!(bench.server.take_registry_changed());
+    leave(&mut bench, 2);
+    assert_eq!(REQUIRED.connect(&mut bench, 3, 2), Admitted);
+    assert!(!bench.server.take_registry_changed());
+}
+
+#[test]
+fn invented_names_leave_room_for_certificates() {
+    let mut bench = server();
+    for peer in 1..=10_001 {
+        let request = Init {
+            profile: OFF.profile(),
+            ..init(1)
+        };
+        bench.admit_with(peer, &format!("N{peer}"), request);
+        leave(&mut bench, peer);
+    }
+    assert_eq!(REQUIRED.connect(&mut bench, 20_000, 1), Admitted);
+    let known = ["N10001", "N10000", "K"].map(|name| bench.server.forget(&name.into()));
+    assert_eq!(known, [false, true, true]);
+}

@@ -1,0 +1,94 @@
+//! Tests the commands that print a private key or a token, with their output redirected to a file.
+
+use crate::arbiter::Arbiter;
+use crate::host::{Host, OURS, RunResult, SERVER_DB};
+use std::fs;
+use std::os::unix::fs::{PermissionsExt as _, chown};
+use test_support::servers::ours;
+use test_support::skip;
+
+/// Returns every such command, for an arbiter whose cluster `c` has joined with a token. The last
+/// one stops the arbiter.
+fn commands(arbiter: &Arbiter) -> Vec<String> {
+    let (certutil, tool) = (OURS.server, ours("corosync-qnetd-tool"));
+    let (tool, host) = (tool.display(), arbiter.address);
+    vec![
+        format!("{certutil} --backup -"),
+        format!("{certutil} --bundle -n pasted"),
+        format!("{tool} token d --host {host}"),
+        format!("{tool} token e --host {host} --json"),
+        format!("{tool} certs renew c --host {host} --yes"),
+        format!("{certutil} --move -"),
+    ]
+}
+
+fn arbiter() -> Option<Arbiter> {
+    let arbiter = Arbiter::start()?;
+    let joined = crate::arbiter::join(&Host::new()?, &arbiter.token(&[]));
+    assert_eq!(joined.exit, Some(0), "{joined:?}");
+    Some(arbiter)
+}
+
+fn redirect(host: &Host, command: &str) -> RunResult {
+    let line = format!("umask 022; {command} >/etc/corosync/output");
+    host.run("sh", &["-c", &line])
+}
+
+fn mode(host: &Host) -> u32 {
+    let status = fs::metadata(host.path("output")).unwrap();
+    status.permissions().mode() & 0o777
+}
+
+#[test]
+fn file_with_secret_becomes_private() {
+    let Some(arbiter) = arbiter() else {
+        return;
+    };
+    let host = &arbiter.host;
+    let tool = ours("corosync-qnetd-tool");
+    let without_secret = [
+        format!("{} certs list", tool.display()),
+        format!("{} --backup /etc/corosync/new.tar", OURS.server),
+        format!("{} token d --host 127.0.0.1 --dry-run", tool.display()),
+    ];
+    for (commands, expected) in [(&without_secret[..], 0o644), (&commands(&arbiter), 0o600)] {
+        for command in commands {
+            let result = redirect(host, command);
+            assert_eq!(result.exit, Some(0), "{command}: {result:?}");
+            assert_eq!(mode(host), expected, "{command}");
+            fs::remove_file(host.path("output")).unwrap();
+        }
+    }
+}
+
+/// Without the capability FOWNER, root cannot change the mode of another user's file.
+#[test]
+fn public_file_gets_no_secret() {
+    if skip::without(&["setpriv"]) {
+        return;
+    }
+    let Some(arbiter) = arbiter() else {
+        return;
+    };
+    let host = &arbiter.host;
+    let output = host.path("output");
+    fs::write(&output, "").unwrap();
+    fs::set_permissions(&output, fs::Permissions::from_mode(0o644)).unwrap();
+    if let Err(error) = chown(&output, Some(1), None) {
+        return skip::because(format!("cannot give a file to another user: {error}"));
+    }
+    let issued = || host.run_ok("sh", &["-c", &format!("cat {SERVER_DB}/joined/*")]);
+    let before = issued();
+    for command in commands(&arbiter) {
+        let result = redirect(host, &format!("setpriv --bounding-set -fowner {command}"));
+        let written = fs::read_to_string(&output).unwrap();
+        let said = format!("{}{written}", result.err);
+        let reason = "Cannot make the output file private: Operation not permitted";
+        assert!(said.contains(reason), "{command}: {result:?}");
+        assert_ne!(result.exit, Some(0), "{command}");
+        // The tool reports its failure in JSON.
+        let is_report = command.ends_with("--json") && written.contains(reason);
+        assert!(written.is_empty() || is_report, "{command}: {written}");
+        assert_eq!(issued(), before, "{command}");
+    }
+}

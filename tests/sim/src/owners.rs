@@ -1,0 +1,310 @@
+//! Checks [`Rule::Namesake`]: which clients a server may admit under the name of the cluster.
+//!
+//! The check reads only the events and actions of the server. Unlike the server, it knows which
+//! clients are namesakes.
+
+use crate::arbiter::STORE_DELAY;
+use crate::invariants::{Checked, Rule, broken};
+use crate::plan::FaultKind;
+use crate::world::World;
+use libqdevice::base::TlsSupport;
+use libqdevice::server::{Action, Event, PeerId};
+use libqdevice::wire::{Message, Relay, ReplyErrorCode};
+use std::collections::BTreeMap;
+
+/// Time for which the known ring addresses keep out a copy while the real nodes are away, in
+/// milliseconds. It is 30 s on a clock that may be 1 % fast.
+const PRECEDENCE: u64 = 29_700;
+
+/// The clients of a server, and what the server must remember about the real cluster.
+#[derive(Debug, Default)]
+pub(crate) struct Owners {
+    clients: BTreeMap<PeerId, Client>,
+    /// Whether verified nodes have reported `tls: required`.
+    requires_tls: Fact,
+    /// Whether the last ring addresses that the server has accepted are those of real nodes.
+    knows_addresses: Fact,
+    /// Whether those nodes were verified.
+    has_verified_addresses: Fact,
+    /// First attempt of a client that sends ring addresses, since the real nodes have left.
+    challenged_at: Option<u64>,
+    /// Whether a copy has ever been admitted, so that the real nodes may have to wait in turn.
+    has_admitted_copy: bool,
+}
+
+#[derive(Debug, Clone, Copy, Default)]
+#[expect(clippy::struct_excessive_bools, reason = "independent facts")]
+struct Client {
+    is_namesake: bool,
+    /// Whether it is our qdevice, which sends its ring addresses.
+    is_ours: bool,
+    is_verified: bool,
+    is_admitted: bool,
+    has_reported_required: bool,
+}
+
+/// A fact that a server stores on its disk.
+#[derive(Debug, Clone, Copy, Default)]
+struct Fact {
+    is_true: bool,
+    changed_at: Option<u64>,
+    /// Whether a crash may have undone the last change.
+    is_unsure: bool,
+}
+
+impl Fact {
+    fn set(&mut self, is_true: bool, now: u64) {
+        if self.is_true != is_true || self.is_unsure {
+            (self.is_true, self.changed_at, self.is_unsure) = (is_true, Some(now), false);
+        }
+    }
+
+    fn on_crash(&mut self, now: u64) {
+        self.is_unsure |= self.changed_at.is_some_and(|at| now < at + STORE_DELAY);
+    }
+
+    const fn is_surely(self, is_true: bool) -> bool {
+        self.is_true == is_true && !self.is_unsure
+    }
+}
+
+impl Owners {
+    pub(crate) const fn may_require_tls(&self) -> bool {
+        !self.requires_tls.is_surely(false)
+    }
+
+    pub(crate) fn on_start(&mut self) {
+        self.clients.clear();
+        self.challenged_at = None;
+    }
+
+    pub(crate) fn on_crash(&mut self, now: u64) {
+        self.requires_tls.on_crash(now);
+        self.knows_addresses.on_crash(now);
+        self.has_verified_addresses.on_crash(now);
+    }
+
+    pub(crate) fn on_forget(&mut self, now: u64) {
+        self.requires_tls.set(false, now);
+        self.knows_addresses.set(false, now);
+    }
+
+    fn admitted(&self) -> impl Iterator<Item = &Client> {
+        self.clients.values().filter(|client| client.is_admitted)
+    }
+
+    fn real_nodes(&self) -> impl Iterator<Item = &Client> {
+        self.admitted().filter(|client| !client.is_namesake)
+    }
+
+    fn namesakes(&self) -> impl Iterator<Item = &Client> {
+        self.admitted().filter(|client| client.is_namesake)
+    }
+
+    pub(crate) fn has_verified_node(&self) -> bool {
+        self.real_nodes().any(|real| real.is_verified)
+    }
+
+    pub(crate) fn has_namesake(&self) -> bool {
+        self.namesakes().next().is_some()
+    }
+
+    /// Records the statements of an admitted client.
+    fn learn(&mut self, client: Client, now: u64) {
+        if !client.is_verified {
+            self.requires_tls.set(false, now);
+        } else if client.is_ours {
+            let is_required = self.admitted().any(|one| one.has_reported_required);
+            self.requires_tls.set(is_required, now);
+        }
+        if client.is_ours {
+            self.knows_addresses.set(!client.is_namesake, now);
+            self.has_verified_addresses.set(client.is_verified, now);
+            self.challenged_at = None;
+            self.has_admitted_copy |= client.is_namesake && client.is_verified;
+        }
+    }
+
+    /// Returns why a namesake must be refused. `verifies` says whether the server checks
+    /// certificates.
+    fn objection(&self, namesake: Client, verifies: bool, now: u64) -> Option<&'static str> {
+        let is_equal = |real: &Client| real.is_ours && real.is_verified == namesake.is_verified;
+        let has_precedence = self.knows_addresses.is_surely(true)
+            && (self.has_verified_addresses.is_surely(true) || !namesake.is_verified)
+            && self.challenged_at.is_none_or(|at| now < at + PRECEDENCE);
+        if !namesake.is_verified && self.has_verified_node() {
+            Some("a verified node is connected")
+        } else if !namesake.is_verified && verifies && self.requires_tls.is_surely(true) {
+            Some("the cluster requires TLS")
+        } else if namesake.is_ours && self.real_nodes().any(is_equal) {
+            Some("a node with other ring addresses is connected")
+        } else if namesake.is_ours && has_precedence && !self.has_namesake() {
+            Some("the real nodes have had no time to return")
+        } else {
+            None
+        }
+    }
+}
+
+impl World {
+    /// Records an event before our server handles it.
+    pub(crate) fn observe_client(&mut self, server: usize, event: &Event) {
+        match event {
+            Event::Accepted { peer, .. } => {
+                let client = self.client_at(*peer);
+                self.arbiters[server].owners.clients.insert(*peer, client);
+            }
+            Event::TlsUp { peer, identity } => {
+                if let Some(client) = self.arbiters[server].owners.clients.get_mut(peer) {
+                    client.is_verified = identity.is_some();
+                }
+            }
+            Event::Received {
+                peer,
+                message: Ok(message),
+            } => self.observe_message(server, *peer, message),
+            Event::Gone { peer } => drop(self.arbiters[server].owners.clients.remove(peer)),
+            _ => {}
+        }
+    }
+
+    fn client_at(&self, peer: PeerId) -> Client {
+        let fault = self.namesakes.fault_of(peer);
+        let is_c = match fault.map(|fault| &self.plan.faults[fault].kind) {
+            Some(FaultKind::Namesake(namesake)) => namesake.is_c,
+            _ => (self.links.get(&peer.0)).is_some_and(|link| self.is_c_node(link.node)),
+        };
+        Client {
+            is_namesake: fault.is_some(),
+            is_ours: !is_c,
+            ..Client::default()
+        }
+    }
+
+    fn observe_message(&mut self, server: usize, peer: PeerId, message: &Message) {
+        let owners = &mut self.arbiters[server].owners;
+        let profile = match message {
+            Message::Init(init) => init.profile.as_ref(),
+            Message::Relay(relay) => relay.profile.as_ref(),
+            _ => None,
+        };
+        let (Some(profile), Some(client)) = (profile, owners.clients.get_mut(&peer)) else {
+            return;
+        };
+        client.has_reported_required = profile.tls == TlsSupport::Required;
+        let client = *client;
+        if client.is_admitted {
+            owners.learn(client, self.now);
+        } else if !owners.real_nodes().any(|real| real.is_ours) {
+            owners.challenged_at.get_or_insert(self.now);
+        }
+    }
+
+    /// Checks [`Rule::Namesake`] for the actions of our server.
+    pub(crate) fn check_owners(&mut self, server: usize, actions: &[Action]) -> Checked {
+        let mut checked = Ok(());
+        for action in actions {
+            match action {
+                Action::Close { peer } => drop(self.arbiters[server].owners.clients.remove(peer)),
+                Action::Send {
+                    peer,
+                    message: Message::InitReply(reply),
+                } => {
+                    let code = reply.error.and_then(ReplyErrorCode::from_number);
+                    checked = checked.and(match code {
+                        None => self.check_admission(server, *peer),
+                        Some(code) => self.check_rejection(server, *peer, code),
+                    });
+                }
+                _ => {}
+            }
+        }
+        checked
+    }
+
+    fn check_admission(&mut self, server: usize, peer: PeerId) -> Checked {
+        let verifies = self.verifies(server);
+        let owners = &mut self.arbiters[server].owners;
+        let Some(client) = owners.clients.get(&peer).copied() else {
+            return Ok(());
+        };
+        if client.is_namesake {
+            if let Some(objection) = owners.objection(client, verifies, self.now) {
+                let how = format!("a namesake is admitted although {objection}");
+                return broken(Rule::Namesake, how);
+            }
+        } else if client.is_verified && owners.namesakes().any(|one| !one.is_verified) {
+            let how = "a verified node does not displace a namesake".to_owned();
+            return broken(Rule::Namesake, how);
+        }
+        let is_admitted = true;
+        let client = Client {
+            is_admitted,
+            ..client
+        };
+        owners.clients.insert(peer, client);
+        owners.learn(client, self.now);
+        self.has_admitted_namesake |= client.is_namesake;
+        self.has_mixed_clusters |= owners.has_namesake() && owners.real_nodes().next().is_some();
+        Ok(())
+    }
+
+    fn check_rejection(&self, server: usize, peer: PeerId, code: ReplyErrorCode) -> Checked {
+        let owners = &self.arbiters[server].owners;
+        let Some(client) = owners.clients.get(&peer) else {
+            return Ok(());
+        };
+        if !client.is_ours && !code.is_upstream() {
+            let how = format!("a C client gets the error {code:?}, on which it exits");
+            return broken(Rule::Namesake, how);
+        }
+        let is_excused = if code == ReplyErrorCode::OtherAddresses {
+            owners.has_admitted_copy || self.nodes[0].ring_network > 0
+        } else {
+            owners.namesakes().all(|namesake| namesake.is_verified)
+        };
+        if client.is_verified && !client.is_namesake && !is_excused {
+            let how = format!("a verified node is refused because of a namesake: {code:?}");
+            return broken(Rule::Namesake, how);
+        }
+        Ok(())
+    }
+
+    /// Checks that the message of a namesake affects no real node, unless it has been admitted.
+    pub(crate) fn check_isolation(&self, server: usize, from: PeerId, out: &[Action]) -> Checked {
+        let concerns_real_node = |action: &Action| match action {
+            // This empty message only asks whether the holder of a node id is still there.
+            Action::Send {
+                message: Message::Relay(relay),
+                ..
+            } if *relay == Relay::default() => false,
+            Action::Send { peer, .. } | Action::Close { peer } | Action::StartTls { peer } => {
+                self.namesakes.fault_of(*peer).is_none()
+            }
+            Action::Tell(_) => false,
+        };
+        let admits = |action: &Action| {
+            matches!(action, Action::Send { message: Message::InitReply(reply), .. }
+                if reply.error == Some(0))
+        };
+        if self.namesakes.fault_of(from).is_some()
+            && !self.arbiters[server].owners.has_namesake()
+            && !out.iter().any(admits)
+            && out.iter().any(concerns_real_node)
+        {
+            let how = format!("a refused namesake affects a real node: {out:?}");
+            return broken(Rule::Namesake, how);
+        }
+        Ok(())
+    }
+
+    /// Returns whether a server has admitted a namesake that some running node cannot displace.
+    pub(crate) fn is_name_taken(&self) -> bool {
+        self.arbiters.iter().enumerate().any(|(server, arbiter)| {
+            let mut running = self.nodes.iter().filter(|node| node.runs());
+            let are_verified = running.all(|node| self.is_verified_by(node, server));
+            let mut namesakes = arbiter.owners.namesakes();
+            arbiter.runs() && namesakes.any(|namesake| namesake.is_verified || !are_verified)
+        })
+    }
+}
