@@ -20,12 +20,6 @@
 //! The driver (daemon, simulator or test) performs the actions in order.
 //!
 //! Read in this order: `base`, `wire::Message`, `server::Event`, `vote::Judge`, `client::Node`.
-//!
-//! # Stability
-//!
-//! Later releases stay compatible with programs that use `base`, `wire`, and the events, actions
-//! and methods of the machines in `server` and `client`, as `examples/two_nodes.rs` does.
-//! Everything else serves the programs of this repository and may change.
 #![cfg_attr(not(feature = "certs"), forbid(unsafe_code))]
 
 pub mod base;

@@ -13,7 +13,7 @@ pub(crate) fn device() -> DeviceReport {
             {"id": 2, "name": "east2", "data_center": 0}],
         "ring": {"node": 1, "seq": 44}, "membership": [1], "quorate": true,
         "quorum_nodes": [{"id": 1, "state": "member"}, {"id": 2, "state": "dead"}],
-        "expected_votes": 3,
+        "expected_votes": 3, "expected_votes_at_start": 3, "keeps_vote": false, "reaching": [1],
         "server": {"host": "qnetd.example.org", "port": 5403, "tls": "required",
             "algorithm": "ffsplit", "tie_breaker": {"rule": "node", "node": 1},
             "keep_active_partition": false, "connect_timeout_ms": 8000, "heartbeat_ms": 8000},
@@ -23,7 +23,7 @@ pub(crate) fn device() -> DeviceReport {
         "cast": {"vote": "ack", "active": true, "interval_ms": 5000,
             "last_poll_at_ms": 1_764_072_182_525_u64, "last_poll_for": true},
         "heuristics": {"mode": "on", "latest": "pass", "regular": "pass", "membership": "pass",
-            "connect": "undefined"},
+            "connect": "undefined", "sync_timeout_ms": 0},
         "certificates": [], "history": []}),
     )
 }

@@ -88,3 +88,17 @@ fn execute(command: Command, context: &Context, votequorum: Votequorum) -> Exit 
 
 const WITHOUT_DAEMON: &str =
     "This node will lose the device's vote, and will also lose quorum if it depends on that vote.";
+
+/// Returns the schema of each report that this crate defines.
+#[cfg(feature = "schema")]
+pub fn schemas(generator: &mut schemars::SchemaGenerator) -> Vec<(&'static str, schemars::Schema)> {
+    use schemars::JsonSchema as _;
+    vec![
+        ("qdevice-summary", status::Summary::json_schema(generator)),
+        ("qdevice-wait", wait::Report::json_schema(generator)),
+        (
+            "qdevice-arbiters",
+            setup::arbiters::Report::json_schema(generator),
+        ),
+    ]
+}

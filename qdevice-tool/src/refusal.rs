@@ -1,6 +1,6 @@
 //! The reason why a command cannot go on, with the steps that let it.
 
-use libqdevice::certs::host_text;
+use libqdevice::base::host_text;
 use libqdevice::client::ClientConfig;
 use libqdevice::report::fix::{IntoFix, Place, Step, by_hand};
 use tool_common::problem::Problem;

@@ -4,7 +4,7 @@ use crate::doctor::Purpose;
 use crate::site::Votequorum;
 use crate::{doctor, explain, metrics, table};
 use libqdevice::ipc::{Command, QdeviceJson};
-use libqdevice::report::{DeviceReport, judge};
+use libqdevice::report::DeviceReport;
 use tool_common::answer::{Failed, Source, TextRequest};
 use tool_common::cli::{Context, Format};
 use tool_common::metrics::{Metrics, MetricsOptions};
@@ -87,22 +87,11 @@ pub(crate) fn status(daemon: Source<'_>) -> Result<DeviceReport, Failed> {
 /// Prints the report of the daemon as JSON, or as `text` formats it.
 fn show_status(context: &Context, text: impl FnOnce(&DeviceReport, Screen) -> String) -> Exit {
     let daemon = context.daemon();
-    context.tool.show(match context.format {
-        Format::Json => status_json(daemon),
-        Format::Text => status(daemon).map(|report| text(&report, Screen::of_stdout())),
-    })
-}
-
-/// Returns the report as the daemon sends it. Adds the health for an older daemon.
-fn status_json(daemon: Source<'_>) -> Result<String, Failed> {
-    let mut reply = Vec::new();
-    daemon.pass_on(&QdeviceJson::Status.line(), &mut reply)?;
-    let text = String::from_utf8_lossy(&reply).into_owned();
-    match serde_json::from_str::<DeviceReport>(&text) {
-        Ok(older) if older.health.is_none() => {
-            let health = serde_json::to_string(&judge(&older, None)).map_err(Failed::NotRead)?;
-            Ok(text.replacen('{', &format!("{{\"health\":{health},"), 1))
+    match context.format {
+        Format::Json => context.tool.pass_on(daemon, &QdeviceJson::Status.line()),
+        Format::Text => {
+            let text = status(daemon).map(|report| text(&report, Screen::of_stdout()));
+            context.tool.show(text)
         }
-        Ok(_) | Err(_) => Ok(text),
     }
 }

@@ -37,7 +37,8 @@ pub(crate) fn run(context: &Context, votequorum: Votequorum, timeout: TimeoutOpt
 
 /// Output of `status --json`. What the tool could not find out is `null`.
 #[derive(Debug, Serialize)]
-struct Summary {
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub(crate) struct Summary {
     #[serde(flatten)]
     heading: Heading,
     cluster: Option<String>,
@@ -57,6 +58,7 @@ struct Summary {
 }
 
 #[derive(Debug, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 struct Votes {
     total: u32,
     expected: u32,
@@ -64,6 +66,11 @@ struct Votes {
 }
 
 #[derive(Debug, Serialize)]
+#[cfg_attr(
+    feature = "schema",
+    derive(schemars::JsonSchema),
+    schemars(rename = "NodeSummary")
+)]
 struct Node {
     id: NodeId,
     name: Option<NodeName>,
@@ -75,6 +82,11 @@ struct Node {
 }
 
 #[derive(Debug, Serialize)]
+#[cfg_attr(
+    feature = "schema",
+    derive(schemars::JsonSchema),
+    schemars(rename = "ArbiterSummary")
+)]
 struct Arbiter {
     host: String,
     port: u16,

@@ -2,8 +2,8 @@
 //! rules.
 
 use libqdevice::base::{Millis, vote_times};
-use libqdevice::client::{ClientConfig, HeuristicsMode};
-use libqdevice::report::{DeviceReport, QuorumView};
+use libqdevice::client::ClientConfig;
+use libqdevice::report::{DeviceReport, HeuristicsMode, QuorumView};
 
 /// A value in corosync.conf that can cost the vote.
 #[derive(Debug)]

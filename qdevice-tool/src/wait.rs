@@ -63,7 +63,8 @@ pub(super) fn run(context: &Context, votequorum: Votequorum, goal: Goal, limit: 
 
 /// Output of `wait --json`.
 #[derive(Serialize)]
-struct Report<'a> {
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub(crate) struct Report<'a> {
     #[serde(flatten)]
     heading: Heading,
     succeeded: bool,

@@ -322,6 +322,9 @@ async fn other_way(probe: Option<&mut Probe>) -> Way {
 fn fault_of(error: &LinkError) -> LinkFault {
     match error {
         LinkError::Closed => LinkFault::Closed,
+        LinkError::Read(error) | LinkError::Write(error) if TlsFault::is_alert(error) => {
+            LinkFault::TlsAlert(Numbered(error).to_string())
+        }
         LinkError::Read(error) => LinkFault::ReadFailed(Numbered(error).to_string()),
         LinkError::Write(error) => LinkFault::WriteFailed(Numbered(error).to_string()),
     }

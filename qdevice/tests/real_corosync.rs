@@ -12,8 +12,9 @@ use corosync_qdevice::corosync::{
     Corosync, CsError, Event, Library, MasterWins, OpenFault, Poll, RegisterFault, Service,
 };
 use libqdevice::base::{NodeId, NodeList, Quorate, RingId};
-use libqdevice::client::{CmapSnapshot, CmapValue, NodeVotes};
+use libqdevice::client::{CmapSnapshot, CmapValue};
 use libqdevice::report::{Heading, Moment};
+use libqdevice::vote::NodeVotes;
 use namespaces::{hide_system_directories, is_inside, run, start_corosync};
 use std::fs;
 use std::process::Command;

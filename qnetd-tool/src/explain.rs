@@ -1,7 +1,9 @@
 //! Explains in sentences who has the vote and why.
 
-use libqdevice::base::{Algorithm, Heuristics, NodeId, NodeNames, RingId, Vote, VoteReason};
-use libqdevice::report::{ClusterReport, Decision, History, Input, NodeReport, Trigger, WhatIf};
+use libqdevice::base::{
+    Algorithm, Heuristics, NodeId, NodeNames, RingId, Trigger, Vote, VoteReason,
+};
+use libqdevice::report::{ClusterReport, Decision, History, Input, NodeReport, WhatIf};
 use libqdevice::vote::Finding;
 use std::collections::{BTreeMap, BTreeSet};
 use tool_common::problem::fix_sentence;

@@ -12,12 +12,14 @@ pub(crate) fn list() -> ClusterList {
                "configured": configured(&[1, 2, 3, 4]),
                "ring": {"node": ring, "seq": 44}, "membership": sees,
                "heuristics": {"latest": "pass", "membership": "pass", "regular": "undefined"},
-               "quorate": may_cast, "vote": "no-change", "ruling": vote, "may_cast": may_cast})
+               "quorate": may_cast, "vote": "no-change", "ruling": vote, "current_vote": vote,
+               "may_cast": may_cast})
     };
     let mut waiting = node(1, 1, &[1, 2], "ack", false);
     waiting["name"] = json!(null);
     waiting["configured"] = json!([1, 2, 3, 4].map(|id| json!({"id": id, "data_center": 0})));
     waiting["vote"] = json!("wait-for-reply");
+    waiting["current_vote"] = json!("wait-for-reply");
     waiting["ruling"] = json!(null);
     waiting["address"] = json!("2001:db8:1234:5678:9abc:def0:1234:5678:40001");
     waiting["protection"] = json!("plain");
@@ -53,7 +55,7 @@ pub(crate) fn server() -> ServerReport {
             "encrypted": 0, "plain": 1},
         "clusters": 2, "max_receive_bytes": 32768, "max_send_bytes": 32768,
         "event_loop_lag_ms": 0, "auth_failures": {}, "too_many_clients": 0,
-        "revoked_certificates": 0, "certificates": []}),
+        "revoked_certificates": 0, "certificates": [], "failures": []}),
     )
 }
 

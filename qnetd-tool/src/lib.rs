@@ -84,3 +84,10 @@ fn execute(command: Command, context: &Context) -> Result<Exit, Failed> {
 }
 
 const WITHOUT_DAEMON: &str = "All clusters will lose this arbiter, and any partition that depends on its vote will lose quorum.";
+
+/// Returns the schema of each report that this crate defines.
+#[cfg(feature = "schema")]
+pub fn schemas(generator: &mut schemars::SchemaGenerator) -> Vec<(&'static str, schemars::Schema)> {
+    use schemars::JsonSchema as _;
+    vec![("qnetd-summary", status::Summary::json_schema(generator))]
+}

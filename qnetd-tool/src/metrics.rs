@@ -197,9 +197,7 @@ fn nodes(page: &mut Page, list: &ClusterList) {
         "Whether a node's partition has quorum.",
     );
     for (cluster, node) in all() {
-        if let Some(is_quorate) = node.quorate {
-            quorate.add_of(cluster, &[("node_id", &node.id)], u8::from(is_quorate));
-        }
+        quorate.add_of(cluster, &[("node_id", &node.id)], u8::from(node.quorate));
     }
     let mut heard = page.gauge(
         "corosync_qnetd_client_last_heard_seconds",
@@ -212,7 +210,7 @@ fn nodes(page: &mut Page, list: &ClusterList) {
 }
 
 fn last_vote(node: &NodeReport) -> &'static str {
-    match node.last_vote() {
+    match node.current_vote {
         None | Some(Vote::NoChange) => "none",
         Some(vote) => vote.word(),
     }

@@ -74,7 +74,8 @@ fn silence(fault: &Failed, risk: Option<&Finding>) -> Vec<Finding> {
 
 /// Output of `status --json`.
 #[derive(Debug, Serialize)]
-struct Summary<'a> {
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub(crate) struct Summary<'a> {
     #[serde(flatten)]
     heading: Heading,
     /// Listening address. `None` if the daemon has sent no report.
@@ -88,18 +89,20 @@ struct Summary<'a> {
 }
 
 #[derive(Debug, Serialize)]
+#[cfg_attr(
+    feature = "schema",
+    derive(schemars::JsonSchema),
+    schemars(rename = "ClusterSummary")
+)]
 struct Cluster<'a> {
     name: &'a str,
     algorithm: Algorithm,
-    /// Whether a connected node is quorate. `None` if the daemon is of a release that does not say
-    /// it.
-    quorate: Option<bool>,
+    /// Whether a connected node is quorate.
+    quorate: bool,
     /// Whether a node has the vote of this server, and counts it.
     has_vote: bool,
     /// Whether the cluster keeps the vote of this server if any one node fails.
     keeps_vote: bool,
-    /// An estimate that earlier releases have too. The server cannot check it.
-    survives_node_failure: bool,
     connected: Vec<NodeId>,
     missing: Vec<NodeId>,
     #[serde(skip)]
@@ -118,7 +121,6 @@ impl<'a> Cluster<'a> {
             quorate: verdict.quorate,
             has_vote: verdict.holders > 0,
             keeps_vote: verdict.keeps_vote,
-            survives_node_failure: verdict.survives_node_failure,
             connected: report.nodes.iter().map(|node| node.id).collect(),
             missing: report.missing(),
             report,
@@ -127,7 +129,7 @@ impl<'a> Cluster<'a> {
     }
 
     fn severity(&self) -> Severity {
-        if self.quorate == Some(false) {
+        if !self.quorate {
             Severity::Error
         } else if self.keeps_vote {
             Severity::Ok
@@ -138,24 +140,20 @@ impl<'a> Cluster<'a> {
 
     fn verdict(&self) -> String {
         let name = self.name.escape_debug();
-        let state = match self.quorate {
-            Some(true) => "is quorate",
-            Some(false) => {
-                return format!("Cluster \"{name}\" has NO QUORUM on its connected nodes.");
-            }
-            None => "is connected",
-        };
+        if !self.quorate {
+            return format!("Cluster \"{name}\" has NO QUORUM on its connected nodes.");
+        }
         if self.keeps_vote {
             format!(
-                "Cluster \"{name}\" {state} and will keep this arbiter's vote if any one node fails."
+                "Cluster \"{name}\" is quorate and will keep this arbiter's vote if any one node fails."
             )
         } else if self.has_vote {
             let more = if self.missing.is_empty() { "" } else { " more" };
             format!(
-                "Cluster \"{name}\" {state}, but can LOSE THE VOTE from this arbiter if one{more} node fails."
+                "Cluster \"{name}\" is quorate, but can LOSE THE VOTE from this arbiter if one{more} node fails."
             )
         } else {
-            format!("Cluster \"{name}\" {state}, but has NO VOTE from this arbiter.")
+            format!("Cluster \"{name}\" is quorate, but has NO VOTE from this arbiter.")
         }
     }
 
@@ -191,11 +189,7 @@ impl<'a> Cluster<'a> {
 
     fn row(&self) -> Vec<String> {
         let connected = self.connected.len();
-        let quorum = match self.quorate {
-            Some(true) => "quorate",
-            Some(false) => "blocked",
-            None => "-",
-        };
+        let quorum = if self.quorate { "quorate" } else { "blocked" };
         vec![
             self.name.escape_debug().to_string(),
             self.algorithm.word().to_owned(),
@@ -212,7 +206,7 @@ impl<'a> Cluster<'a> {
 }
 
 fn vote(node: &NodeReport) -> &'static str {
-    match node.last_vote() {
+    match node.current_vote {
         _ if node.joining => "once all nodes join",
         Some(Vote::Ack) => "granted",
         Some(Vote::Nack) => "refused",

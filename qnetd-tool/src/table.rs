@@ -123,17 +123,13 @@ pub(crate) fn history(names: &NodeNames, history: &History, width: u16) -> Strin
     table(width, &["NO", "WHEN", "WHAT", "PART", "WHY", "TOLD"], rows)
 }
 
-const fn quorum(quorate: Option<bool>) -> &'static str {
-    match quorate {
-        Some(true) => "quorate",
-        Some(false) => "blocked",
-        None => "unknown",
-    }
+const fn quorum(is_quorate: bool) -> &'static str {
+    if is_quorate { "quorate" } else { "blocked" }
 }
 
 /// Describes the vote of a node in one word.
 pub(crate) fn vote(cluster: &ClusterReport, node: &NodeReport) -> &'static str {
-    match (cluster.algorithm, node.last_vote()) {
+    match (cluster.algorithm, node.current_vote) {
         // A node may still cast the vote after a NACK that it has not confirmed.
         (Algorithm::FfSplit | Algorithm::TwoNodeLms | Algorithm::Lms, _) if node.may_cast => "ACK",
         (_, Some(Vote::Ack)) => "ACK",

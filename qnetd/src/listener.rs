@@ -1,5 +1,6 @@
 use crate::cli::{Family, Listen};
 use libqdevice::base::Millis;
+use libqdevice::io::interface_addresses;
 use libqdevice::io::log::tell;
 use libqdevice::io::{AcceptBackoff, clock, tune};
 use rustix::io::Errno;
@@ -157,10 +158,9 @@ fn matches_family(address: SocketAddr, family: Family) -> bool {
 
 /// Whether this machine has an IPv6 address besides the loopback address.
 fn has_ipv6() -> bool {
-    let interfaces = std::fs::read_to_string("/proc/net/if_inet6").unwrap_or_default();
-    interfaces
-        .lines()
-        .any(|line| !line.starts_with("00000000000000000000000000000001"))
+    interface_addresses()
+        .iter()
+        .any(|address| address.is_ipv6() && !address.is_loopback())
 }
 
 fn bind_to(address: SocketAddr, backlog: u32) -> io::Result<StdListener> {

@@ -100,20 +100,16 @@ verdict_key_file() {
 }
 copies_key() { check "$2 gets the key of $1" on "$2" "echo $(on "$1" "base64 -w 0 $key") | base64 -d >$key"; }
 
-# The timer for node_exporter: on machines with both packages, and beside a program that no SIGTERM
-# ends.
+# The timer for node_exporter, also beside a program that no SIGTERM ends.
 metrics_timer() {
     local commands=0 token name folder=/var/lib/prometheus/node-exporter
     say "The timer for metrics"
     installed_machines "$node_root" || return
     all_join
     for name in server node1; do
-        machine=$name give "$(ours qnetd)" "$(ours qdevice)"
-        check "$name: has both packages" on $name 'DEBIAN_FRONTEND=noninteractive dpkg -i /root/give/*.deb'
-        step $name "mkdir -p $folder && cp /usr/share/doc/corosync-qdevice/examples/monitoring/corosync-metrics.* /etc/systemd/system"
+        step $name "mkdir -p $folder"
     done
-    step node1 'systemctl disable --now corosync-qnetd'
-    check "the arbiter reports only its own daemon" reports_up server 'corosync_qnetd_up 1'
+    check "the arbiter reports its daemon" reports_up server 'corosync_qnetd_up 1'
     check "so does the node" reports_up node1 'corosync_qdevice_up 1'
 
     step node1 "printf '#!/bin/sh\ntrap \"\" TERM; exec sleep 99\n' | install /dev/stdin /usr/local/sbin/corosync-cmapctl"
@@ -131,7 +127,8 @@ metrics_timer() {
     lan_down
 }
 reports_up() { # MACHINE LINE
-    diff <(echo "$2") <(on "$1" "timeout 10 systemctl start corosync-metrics && grep -h '^corosync_[a-z]*_up ' $folder/*.prom")
+    local part=${2#corosync_}
+    diff <(echo "$2") <(on "$1" "timeout 10 systemctl start corosync-${part%%_*}-textfile && grep -h '^corosync_[a-z]*_up ' $folder/*.prom")
 }
 
 server_root=$small_root node_root=$small_root

@@ -74,8 +74,12 @@ clone_with_dnf() {
         *git*) step node1 "umask 077; $command" ;;
         */build-rpm) step node1 "$command" && says 'will also upgrade these packages: openssl-libs' ;;
         scp\ *) for name in server node2; do step node1 "${command/HOST:/$name:give}"; done ;;
-        *' token '*) typed server "$command" && token=$(token_in_output) && opens_firewall 10.0.0.0/24 ;;
+        *' token '*) typed server "$command" && token=$(token_in_output) ;;
         *qnetd*) step server "$command" ;;
+        *' join '*)
+            opens_firewall firewalld 10.0.0.0/24 on node1 "${command/TOKEN/$token}"
+            for name in node1 node2; do typed $name "$command"; done
+            ;;
         *) for name in node1 node2; do typed $name "$command"; done ;;
         esac
     done
@@ -84,8 +88,6 @@ clone_with_dnf() {
     check "the package names its crates" on server 'rpm -q --provides corosync-qnetd | grep -Fx "bundled(crate(some)) = 1.0~beta"'
     check "everybody can read its guides" on server 'cd /usr/share/doc/corosync-qnetd && ! find . ! -perm -4 | grep .'
     rm -rf "$work/rpms" && mkdir "$work/rpms" && on node1 'cd /root/give && tar -c *.rpm' | tar -C "$work/rpms" -x
-    step server 'mv /usr/sbin/nft /root && corosync-qnetd-tool token trial --add && mv /root/nft /usr/sbin'
-    says 'firewalld may be blocking port 5403'
     tokens_over_ipv6
     for name in $machines; do on "$name" 'echo assumeyes=1 >>/etc/dnf/dnf.conf'; done
     # The first round ends with the C version, so the second begins with an upgrade.
@@ -96,10 +98,6 @@ clone_with_dnf() {
     done
     lan_down
 }
-# Runs the first command of the fix in the last output.
-opens_firewall() { # NETWORK
-    step server "$(sed -n "s#.*Fix: run \([^,]*\)ADDRESS\([^,]*\),.*#\1$1\2#p" "$work/output" | grep . || echo false)"
-}
 tokens_over_ipv6() {
     local firewall
     on server 'systemctl stop firewalld; ip address add fd00::1/64 dev lan nodad'
@@ -108,7 +106,7 @@ tokens_over_ipv6() {
         check "$firewall starts" on server "$(starts $firewall)"
         soon "and blocks the port over IPv6" on node1 '! nc -z -w 1 fd00::1 5403'
         step server 'corosync-qnetd-tool token trial --add --host [fd00::1]'
-        opens_firewall fd00::2
+        opens_firewall $firewall fd00::2 on node1 "corosync-qdevice-net-certutil --database /root/v6 --join $(token_in_output)"
         soon "which opens it" on node1 'nc -z -w 1 fd00::1 5403'
         on server "$(stops $firewall)"
     done

@@ -300,8 +300,6 @@ released_volume() {
 released_clone() {
     local latest update
     on server 'cp -a /root/give /root/new'
-    # Scripts may still contain the command of 4.0.0-rc.6.
-    update_clone 45ca95d3 'docker compose up -d --build'
     latest=$("$here/../released/latest.sh")
     mapfile -t update < <(git -C "$here" show "$latest:$container_guide" |
         sed -n -e 's/git pull [^&]*&& //' -e '/^## Update$/,/^#/s/^    //p')

@@ -138,7 +138,7 @@ heuristics() {
     up heuristics "$trial_root" || return
     check "installs" install_debs "$(ours qnetd)" "$(ours qdevice)"
     check "has what dist/contents lists" has_what_is_listed qdevice
-    check "hooks belong to root" sh_inside 'test "$(stat -c "%U:%G %a" /etc/corosync/qdevice/hooks.d)" = "root:root 755"'
+    check "hooks belong to root" sh_inside 'test "$(stat -c "%U:%G %a" /etc/corosync/qdevice-hooks.d)" = "root:root 755"'
     check "man finds its pages" inside man -w corosync-qdevice corosync-qdevice-tool corosync-qdevice-net-certutil corosync-qdevice-settings org.corosync.Qdevice1
     check "does not start by itself" sh_inside '! systemctl is-enabled corosync-qdevice && ! systemctl is-active corosync-qdevice'
     check "the node gets a certificate" enrol

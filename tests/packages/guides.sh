@@ -26,11 +26,11 @@ three_machines() {
     lan_down
 }
 
-# Commands in a text that need systemd, a firewall or a clock. The tests of the programs run the
+# Commands in a text that need systemd or a clock. The tests of the programs run the
 # others.
 proposals() {
-    sed -e 's/\. [A-Z][a-z]*/,/g' -e 's/ on the arbiter host//' -e 's#ADDRESS#10.0.0.0/24#' |
-        grep -oE '\b(systemctl|firewall-cmd|ufw|timedatectl|mv) [^,;:(]+'
+    sed -e 's/\. [A-Z][a-z]*/,/g' -e 's/ on the arbiter host//' |
+        grep -oE '\b(systemctl|timedatectl|mv) [^,;:(]+'
 }
 
 # solved MACHINE REPORT CODE [OTHER [BY_HAND]]: follows the fix that a report has for a problem.
@@ -60,7 +60,8 @@ proposed_commands() {
     for firewall in firewalld ufw; do
         check "$firewall starts" on server "$(starts $firewall)"
         soon "and blocks the port" on node1 '! nc -z -w 1 server 5403'
-        solved server "$server" firewall
+        opens_firewall $firewall 10.0.0.0/24 on node1 "$node"
+        soon "which opens it" on node1 'nc -z -w 1 server 5403'
         check "started again" on server "$(starts $firewall)"
         check "it still lets nodes connect" on node1 'nc -z -w 1 server 5403'
         on server "$(stops $firewall)"

@@ -293,16 +293,8 @@ tasks() {
 
     printf '#!/bin/sh\nexit 101\n' | install /dev/stdin /run/policy
     cp /run/policy $policy
-    check "a policy-rc.d of unknown origin stays" harmless says "run: rm $policy" xtask setup
-    printf '%s\n' "Start-Date: $(date '+%F  %T')" \
-        'Commandline: /usr/bin/apt-get -o DPkg::Lock::Timeout=600 install -y -qq --no-install-recommends corosync' >/var/log/apt/history.log
-    check "one from an interrupted installation of rc.7 goes" sh -c "xtask setup && test ! -e $policy"
-    cp /run/policy $policy && touch -d yesterday $policy
-    check "one that is older than that installation stays" harmless xtask setup
-    rm $policy /var/log/apt/history.log
-    stand_in /run/bin/deps/xtask-1 '# Remove it, or new services will not start'
-    cp /run/policy $policy
-    check "one from an interrupted download of rc.7 goes" sh -c "xtask setup && test ! -e $policy"
+    check "an existing policy-rc.d stays" harmless xtask setup
+    rm $policy
     check "with the real apt, a new package starts no service" starts_no_service
 }
 starts_no_service() {
@@ -319,7 +311,7 @@ starts_no_service() {
 
 becomes_live() {
     local name
-    for name in qnetd/hooks.d qdevice/hooks.d qdevice-hooks.d; do
+    for name in qnetd/hooks.d qdevice-hooks.d; do
         stand_in /etc/corosync/$name/mail 'echo "hook $*" >>/etc/alarms'
     done
     chmod -R a+rX /etc/corosync

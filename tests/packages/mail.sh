@@ -52,11 +52,15 @@ WantedBy=multi-user.target
 UNIT
 }
 
+# mailbox MACHINE: prints its mails, and joins the lines that were wrapped for transport.
+mailbox() { cat "$SB_DIR/$1"/upper/var/mail/* 2>/dev/null | sed -z -e 's/=\n//g' -e 's/\n / /g' -e 's/=20/ /g'; }
+mailbox_has() { mailbox "$1" | grep -- "$2"; }
+
 # These read the disk of a machine, which may be off. A signal ClientRejected shows as "rejected".
 # Restarts are counted separately, because the speed of the boot decides whether they share a mail
 # with the all-clear.
-restarts_of() { grep -ho '"event":"unplanned-restart"' "$SB_DIR/$1"/upper/var/mail/* | sed 's/.*/restart/' | xargs; }
-mails_of() { cat "$SB_DIR/$1"/upper/var/mail/* 2>/dev/null | sed -n -e '/(unplanned-restart)$/d' -e 's/^Subject: corosync-.* //p' | tr -d '()' | xargs; }
+restarts_of() { mailbox "$1" | grep -o '"event":"unplanned-restart"' | sed 's/.*/restart/' | xargs; }
+mails_of() { mailbox "$1" | sed -n -e '/(unplanned-restart)$/d' -e 's/^Subject: corosync-.* //p' | tr -d '()' | xargs; }
 signals_of() {
     sed -n -e 's/.*"HealthChanged".*"data":\["trial","[a-z]*","\([a-z]*\)".*/\1/p' -e 's/.*"ClientRejected".*/rejected/p' \
         "$SB_DIR/$1/upper/var/log/signals" | xargs
@@ -173,7 +177,7 @@ quiet_boot() {
 }
 
 # last_mail_says MACHINE WORDS
-last_mail_says() { grep -h '^Subject: corosync-' "$SB_DIR/$1"/upper/var/mail/* | tail -n 1 | grep -F "$2"; }
+last_mail_says() { mailbox_has "$1" '^Subject: corosync-' | tail -n 1 | grep -F "$2"; }
 
 lost_node() {
     loses_power node1 2

@@ -24,7 +24,7 @@ pack() (
     built=$tree/target/debian
     mkdir -p "$built/release"
     tar -c debian dist man completions cockpit docs examples ./*.md LICENSE ./*compose.yaml | tar -x -C "$tree"
-    for name in corosync-qnetd{,-tool,-certutil} corosync-qdevice{,-tool,-net-certutil}; do
+    for name in corosync-qnetd{,-tool,-certutil} corosync-qdevice{,-tool,-net-certutil} corosync-mail-hook; do
         strip -o "$built/release/$name" "$programs/$name"
     done
     cd "$tree"

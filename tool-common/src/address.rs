@@ -1,9 +1,9 @@
 //! Addresses in the reports of the server, and those of this machine.
 
+use libqdevice::io::interface_addresses;
 use libqdevice::report::phrases::with_port;
 use std::collections::BTreeSet;
-use std::fs;
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, UdpSocket};
+use std::net::{IpAddr, Ipv6Addr, UdpSocket};
 
 /// Splits `host:port` of a report, in which IPv6 addresses have no brackets.
 pub fn split(endpoint: &str) -> Option<(&str, u16)> {
@@ -80,66 +80,12 @@ impl Family {
         }
     }
 
-    /// Returns the versions with which other hosts can reach this one. Without any address, that is
-    /// IPv4.
-    pub fn of_this_host() -> Vec<Self> {
-        let mut families = vec![Self::V4, Self::V6];
-        families.retain(|family| !family.own_addresses().is_empty());
-        if families.is_empty() {
-            families.push(Self::V4);
-        }
-        families
-    }
-
     /// Returns the addresses of this host that other hosts can reach.
     pub fn own_addresses(self) -> BTreeSet<IpAddr> {
-        // A kernel without one of the families has no file for it.
-        let read = |file| fs::read_to_string(file).unwrap_or_default();
-        match self {
-            Self::V4 => ipv4_addresses(&read("/proc/net/fib_trie")),
-            Self::V6 => ipv6_addresses(&read("/proc/net/if_inet6")),
-        }
+        let mut addresses = interface_addresses();
+        addresses.retain(|address| Self::of(*address) == self && is_remote(*address));
+        addresses
     }
-
-    /// Returns its name in the tables and matches of nft, which also begins the name of `iptables`
-    /// or `ip6tables`.
-    pub(crate) const fn short_name(self) -> &'static str {
-        match self {
-            Self::V4 => "ip",
-            Self::V6 => "ip6",
-        }
-    }
-
-    /// Returns its name in firewalld, and in `meta nfproto` of nft.
-    pub(crate) const fn long_name(self) -> &'static str {
-        match self {
-            Self::V4 => "ipv4",
-            Self::V6 => "ipv6",
-        }
-    }
-}
-
-/// Parses the routing table. A line `/32 host LOCAL` follows each address of this host.
-fn ipv4_addresses(table: &str) -> BTreeSet<IpAddr> {
-    let mut addresses = BTreeSet::new();
-    let mut last: Option<Ipv4Addr> = None;
-    for line in table.lines().map(str::trim) {
-        if let Some(address) = line.strip_prefix("|-- ") {
-            last = address.parse().ok();
-        } else if line == "/32 host LOCAL" {
-            let remote = last.filter(|one| !one.is_loopback() && !one.is_link_local());
-            addresses.extend(remote.map(IpAddr::V4));
-        }
-    }
-    addresses
-}
-
-/// Parses the list of addresses. Each line begins with one, as 32 hexadecimal digits.
-fn ipv6_addresses(list: &str) -> BTreeSet<IpAddr> {
-    let parse = |line: &str| u128::from_str_radix(line.get(..32)?, 16).ok();
-    let addresses = list.lines().filter_map(parse).map(Ipv6Addr::from);
-    let remote = addresses.filter(|one| !one.is_loopback() && !one.is_unicast_link_local());
-    remote.map(IpAddr::V6).collect()
 }
 
 #[cfg(test)]

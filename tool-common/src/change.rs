@@ -230,7 +230,8 @@ fn message(error: &anyhow::Error) -> String {
 
 /// Output with `--json`.
 #[derive(Serialize)]
-struct Report<'a> {
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub(crate) struct Report<'a> {
     #[serde(flatten)]
     heading: Heading,
     command: &'a str,

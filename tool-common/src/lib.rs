@@ -25,3 +25,16 @@ pub mod table;
 pub mod tool;
 pub mod watch;
 pub mod words;
+
+/// Returns the schema of each report that this crate defines.
+#[cfg(feature = "schema")]
+pub fn schemas(generator: &mut schemars::SchemaGenerator) -> Vec<(&'static str, schemars::Schema)> {
+    use schemars::JsonSchema as _;
+    vec![
+        ("qnetd-doctor", doctor::Report::json_schema(generator)),
+        ("qdevice-doctor", doctor::Report::json_schema(generator)),
+        ("hook-test", doctor::Report::json_schema(generator)),
+        ("metrics", metrics::samples::Report::json_schema(generator)),
+        ("change", change::Report::json_schema(generator)),
+    ]
+}

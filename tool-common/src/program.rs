@@ -18,54 +18,50 @@ use std::process::{Command, Output, Stdio};
 /// Runs a program with this input. The error of a late program has the kind `TimedOut`.
 pub fn run(program: &str, args: &[&str], input: &[u8]) -> io::Result<Output> {
     let path = find(program).ok_or(Errno::NOENT)?;
-    let is_limited = time_left().is_some();
-    let mut command = match find("timeout") {
-        Some(timeout) if is_limited => {
-            let mut command = Command::new(timeout);
-            // None of the programs handles this signal. SIGKILL would also end `timeout`, which
-            // must keep the lock.
-            command.args(["-s", "VTALRM", LONGEST_RUN]);
-            if input.is_empty() {
-                // SELinux logs a denial whenever a confined program such as sbd inherits the file.
-                command.args(["/bin/sh", "-c", r#"exec "$0" "$@" </dev/null"#]);
-            }
-            command.arg(&path);
-            command
+    let mut command = Command::new(&path);
+    let mut lock = None;
+    if time_left().is_some() {
+        command = Command::new("timeout");
+        // None of the programs handles this signal. SIGKILL would also end `timeout`, which must
+        // keep the lock.
+        command.args(["-s", "VTALRM", LONGEST_RUN]);
+        if input.is_empty() {
+            // Only root can create the file.
+            lock = lock_file(&path, args).ok();
+            // SELinux logs a denial whenever a confined program such as sbd inherits the file.
+            command.args(["/bin/sh", "-c", r#"exec "$0" "$@" </dev/null"#]);
         }
-        Some(_) | None => Command::new(&path),
-    };
-    command.args(args);
-    if let Ok(search) = env::join_paths(directories()) {
-        command.env("PATH", search);
+        command.arg(&path);
     }
-    let lock = if is_limited {
-        // Only root can create the file. The programs of other users have only the longest run.
-        lock_file(&path, args).ok()
-    } else {
-        None
-    };
-    let input = input.to_vec();
+    command
+        .args(args)
+        .env(
+            "PATH",
+            env::join_paths(directories()).map_err(io::Error::other)?,
+        )
+        .stdin(stdin_with(input)?);
     let line = [&[program], args].concat().join(" ");
-    ask(&line, move || output(command, lock, &input))
+    ask(&line, move || output(command, lock))
         .answer()
         .map_err(|late| io::Error::new(io::ErrorKind::TimedOut, late))?
 }
 
-fn output(mut command: Command, lock: Option<File>, input: &[u8]) -> io::Result<Output> {
-    let file = match lock {
-        Some(file) => file,
-        // The server gives its programs no input, and runs on kernels without memfd_create.
-        None if input.is_empty() => return command.stdin(Stdio::null()).output(),
-        None => memfd_create("input", MemfdFlags::CLOEXEC)?.into(),
-    };
-    flock(&file, FlockOperation::LockExclusive)?;
-    file.set_len(0)?;
+fn stdin_with(input: &[u8]) -> io::Result<Stdio> {
+    // The server gives its programs no input, and runs on kernels without memfd_create.
+    if input.is_empty() {
+        return Ok(Stdio::null());
+    }
+    let file = File::from(memfd_create("input", MemfdFlags::CLOEXEC)?);
     file.write_all_at(input, 0)?;
-    let output = command.stdin(file.try_clone()?).output();
-    file.set_len(0)?;
-    // A process that the program has left behind must not keep the lock.
-    flock(&file, FlockOperation::Unlock)?;
-    output
+    Ok(file.into())
+}
+
+fn output(mut command: Command, lock: Option<File>) -> io::Result<Output> {
+    if let Some(lock) = lock {
+        flock(&lock, FlockOperation::LockExclusive)?;
+        command.stdin(lock);
+    }
+    command.output()
 }
 
 fn lock_file(program: &Path, args: &[&str]) -> io::Result<File> {

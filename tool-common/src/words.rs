@@ -1,8 +1,8 @@
-use libqdevice::base::is_unprintable;
 use libqdevice::base::{
-    Algorithm, Heuristics, NodeId, NodeName, NodeNames, TieBreaker, Vote, VoteReason,
+    Algorithm, Heuristics, NodeId, NodeName, NodeNames, TieBreaker, Trigger, Vote, VoteReason,
+    is_unprintable,
 };
-use libqdevice::report::{ClusterReport, LinkFailure, Moment, Trigger, VoteChange};
+use libqdevice::report::{ClusterReport, LinkFailure, Moment, VoteChange};
 use libqdevice::vote::Finding;
 
 pub use libqdevice::report::phrases::{nodes, sentence, verb};

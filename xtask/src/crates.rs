@@ -19,7 +19,7 @@ pub(crate) struct Crate {
 pub(crate) fn in_programs(root: &Path, vendor: &Path) -> Result<Vec<Crate>, String> {
     let command = "tree --locked -e normal --prefix none --no-dedupe \
         -p corosync-qnetd -p corosync-qdevice -p corosync-qnetd-tool \
-        -p corosync-qdevice-tool -p corosync-net-certutil";
+        -p corosync-qdevice-tool -p corosync-net-certutil -p corosync-mail-hook";
     let words: Vec<&str> = command.split_whitespace().collect();
     let used = output(root, env!("CARGO"), &words)?;
     let mut crates = Vec::new();

@@ -274,7 +274,6 @@ mod tests {
     #[test]
     fn rejects_unknown_arguments() {
         assert!(parse("release --build-only").is_ok());
-        assert!(parse("nightly --again model").is_ok());
         for line in [
             "release --build",
             "gates all",

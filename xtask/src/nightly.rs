@@ -31,9 +31,6 @@ pub(crate) struct Options {
     /// Only list the tests
     #[arg(long)]
     list: bool,
-    /// Accepted for older scripts; tests always run again
-    #[arg(long = "again", hide = true)]
-    _again: bool,
     /// Options of cargo nextest
     #[arg(value_name = "OPTION", last = true)]
     nextest: Vec<String>,
@@ -45,7 +42,6 @@ impl Options {
             names: vec![name.to_owned()],
             minutes: 0,
             list: false,
-            _again: false,
             nextest: Vec::new(),
         }
     }
@@ -71,15 +67,15 @@ pub(crate) fn run(root: &Path, options: &Options) -> Outcome {
 
 /// Returns the prefixes of test names that an argument stands for. Without a stage, it refers to
 /// `source`.
-///
-/// `packages-deb`, the spelling of earlier releases, stands for `packages::deb`.
 fn expand(name: &str) -> Vec<String> {
     if name == "check" {
         return CHECK.map(String::from).to_vec();
     }
-    let mut spellings = [name.to_owned(), name.replacen('-', "::", 1)].into_iter();
-    let with_stage = spellings.find(|name| is_stage(stage_of(name)));
-    vec![with_stage.unwrap_or_else(|| format!("source::{name}"))]
+    if is_stage(stage_of(name)) {
+        vec![name.to_owned()]
+    } else {
+        vec![format!("source::{name}")]
+    }
 }
 
 fn is_stage(name: &str) -> bool {
@@ -164,7 +160,6 @@ mod tests {
         assert_eq!(expand("sim"), ["source::sim"]);
         assert_eq!(expand("sim-worlds"), ["source::sim-worlds"]);
         assert_eq!(expand("search::sim-worlds"), ["search::sim-worlds"]);
-        assert_eq!(expand("search-sim-worlds"), ["search::sim-worlds"]);
     }
 
     #[test]

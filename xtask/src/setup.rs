@@ -2,7 +2,7 @@
 //! systems than Debian.
 
 use crate::machine;
-use crate::run::{Outcome, beside_xtask, status_of, step};
+use crate::run::{Outcome, status_of, step};
 use std::fs;
 use std::path::Path;
 use std::process::Command;
@@ -170,11 +170,6 @@ pub(crate) const RELEASE_TRIALS: &[Need] = &[
 
 /// Installs missing packages, or lists them if it cannot install them.
 pub(crate) fn install_or_name(needs: &[&[Need]]) -> Outcome {
-    if machine::may_install() {
-        let mut script = Command::new(Path::new(APT_SCRIPTS).join("remove-old-policy"));
-        script.arg(beside_xtask("deps")?);
-        status_of(script, "remove-old-policy")?;
-    }
     let missing = missing(needs);
     if missing.is_empty() {
         return Ok(());

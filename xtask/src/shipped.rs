@@ -12,7 +12,8 @@ const STAMP: &str = "target/shipped/commit";
 
 const UNPACK: &str = r#"cp "$0" .
     for it in corosync-qnetd_*.deb corosync-qdevice_*.deb; do dpkg-deb -x "$it" files; done
-    mkdir release; mv files/usr/*bin/* release; rm -r files"#;
+    mkdir release; mv files/usr/*bin/* release
+    mv files/usr/libexec/corosync-qnetd-mail release/corosync-mail-hook; rm -r files"#;
 
 /// Builds the packages of the last commit, unless they exist.
 pub(crate) fn build(root: &Path) -> Outcome {

@@ -2,6 +2,7 @@ use serde::{Deserialize, Serialize};
 
 /// Statements of a node about itself, sent with its configured nodes. The server only shows them.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct AboutNode {
     pub configuration_version: Option<u64>,
 }

@@ -43,6 +43,23 @@ macro_rules! words {
             )?
         }
 
+        #[cfg(feature = "schema")]
+        impl schemars::JsonSchema for $name {
+            fn schema_name() -> std::borrow::Cow<'static, str> {
+                stringify!($name).into()
+            }
+
+            fn json_schema(_: &mut schemars::SchemaGenerator) -> schemars::Schema {
+                let known = schemars::json_schema!({"type": "string", "enum": [$($word),+]});
+                let later: &[Self] = &[$(Self::$unknown)?];
+                if later.is_empty() {
+                    known
+                } else {
+                    schemars::json_schema!({"anyOf": [known, {"type": "string"}]})
+                }
+            }
+        }
+
         impl $name {
             /// All variants that have a word of their own.
             pub const ALL: [Self; [$($word),+].len()] = [$(Self::$variant),+];

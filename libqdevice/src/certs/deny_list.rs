@@ -1,5 +1,4 @@
 use super::error::{CertError, DenyFault};
-use super::saved_file::from_utf16;
 use crate::base::{Fingerprint, check_version, text_version};
 use std::collections::BTreeSet;
 use std::fs;
@@ -33,13 +32,18 @@ impl DenyList {
     /// Parses a list. [`DenyList::fault`] reports invalid lines. All others count.
     #[must_use]
     pub fn parse(text: Vec<u8>) -> Self {
-        let text = from_utf16(&text).unwrap_or(text);
+        let (decoded, encoding, _) = encoding_rs::UTF_8.decode(&text);
+        let lines = decoded.replace("\r\n", "\n");
+        // Comments may have any encoding, so only UTF-16 is converted for the next write.
+        let text = if encoding == encoding_rs::UTF_8 {
+            text
+        } else {
+            decoded.into_owned().into_bytes()
+        };
         let mut invalid = Vec::new();
         let mut damaged = None;
         let mut twins = BTreeSet::new();
         let mut originals = BTreeSet::new();
-        // Comments may have any encoding.
-        let lines = String::from_utf8_lossy(&text).replace("\r\n", "\n");
         for (index, line) in lines.split(['\n', '\r']).enumerate() {
             let line = line.trim_start_matches(|c: char| c.is_whitespace() || c == BYTE_ORDER_MARK);
             let is_note = line.starts_with('#') || line.starts_with("version ");

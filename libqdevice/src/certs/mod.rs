@@ -33,7 +33,6 @@ mod saved_file;
 mod scratch;
 mod twin;
 
-pub use crate::base::host_text;
 #[cfg(feature = "tls")]
 pub(crate) use anchors::Standing;
 pub use anchors::{AnchorSource, Anchors};
@@ -58,9 +57,7 @@ pub use names::{
 pub use nss::{Access, Crls, Database, Stored, Trust};
 pub use open_tokens::{JoinResult, OpenToken, OpenTokens, TokenFault};
 pub use profile::Profile;
-pub use renewal::{
-    Role, enrol_command, new_authority_command, renewal_command, shell_word, with_database,
-};
+pub use renewal::{Role, enrol_command, new_authority_command, renewal_command, with_database};
 pub use request::Request;
 #[cfg(feature = "tls")]
 pub(crate) use twin::has_irregular_signature;

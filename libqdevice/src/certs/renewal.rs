@@ -1,5 +1,5 @@
 use super::Side;
-pub use crate::base::shell_word;
+use crate::base::shell_word;
 use std::path::Path;
 
 /// Owner of a certificate.

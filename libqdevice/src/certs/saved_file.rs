@@ -11,8 +11,7 @@ use openssl::x509::{X509, X509Req};
 ///
 /// Like NSS, accepts any line ends, empty lines and text around a block.
 pub(super) fn contents(bytes: &[u8]) -> Vec<Vec<u8>> {
-    let utf16 = from_utf16(bytes);
-    let text = String::from_utf8_lossy(utf16.as_deref().unwrap_or(bytes));
+    let (text, _, _) = encoding_rs::UTF_8.decode(bytes);
     let blocks: Vec<_> = text
         .split("-----BEGIN ")
         .skip(1)
@@ -30,27 +29,9 @@ pub(super) fn contents(bytes: &[u8]) -> Vec<Vec<u8>> {
 /// Decodes base64. Ignores white space and the marks of quoted mail. `None` if the text is not
 /// base64.
 fn decode(text: &str) -> Option<Vec<u8>> {
-    let text = text.replace(
-        |c: char| c.is_whitespace() || c == '>' || c == '\u{feff}',
-        "",
-    );
+    let text = text.replace(|c: char| c.is_whitespace() || c == '>', "");
     let decoded = decode_block(&text).ok()?;
     (!decoded.is_empty()).then_some(decoded)
-}
-
-/// Converts UTF-16 text, as some editors of Windows save it. `None` if the text has another
-/// encoding.
-pub(super) fn from_utf16(text: &[u8]) -> Option<Vec<u8>> {
-    let decode: fn([u8; 2]) -> u16 = match text {
-        [0xff, 0xfe, ..] => u16::from_le_bytes,
-        [0xfe, 0xff, ..] => u16::from_be_bytes,
-        _ => return None,
-    };
-    let units: Vec<u16> = text[2..]
-        .chunks_exact(2)
-        .map(|pair| decode([pair[0], pair[1]]))
-        .collect();
-    Some(String::from_utf16_lossy(&units).into_bytes())
 }
 
 /// Parses the certificates in a file. The list is empty if there is none.

@@ -80,10 +80,7 @@ pub enum Link {
 
 /// Event of the local corosync, from libvotequorum, libcmap and libcpg.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
-#[expect(
-    clippy::large_enum_variant,
-    reason = "events are not stored, and a box would change a released variant"
-)]
+#[expect(clippy::large_enum_variant, reason = "events are not stored")]
 pub enum Corosync {
     /// State of votequorum. Read it after every notification, and report it before that
     /// notification.

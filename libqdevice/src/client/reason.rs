@@ -12,6 +12,9 @@ pub enum LinkFault {
     Closed,
     #[error("Unhandled error when reading from server. Disconnecting from server ({0})")]
     ReadFailed(String),
+    /// The server has sent an alert after the handshake. That is how TLS 1.3 rejects a certificate.
+    #[error("Unhandled error when reading from server. Disconnecting from server ({0})")]
+    TlsAlert(String),
     #[error("Unhandled error when sending message to server ({0})")]
     WriteFailed(String),
     #[error("Can't start TLS. {0}")]
@@ -118,7 +121,7 @@ pub enum Reason {
     Overslept(u64),
     /// Half of the servers or fewer back this node. The node gives their votes back, because
     /// another partition may need them.
-    #[error("{}", crate::report::RELEASED_VOTE)]
+    #[error("Too few arbiters are voting for this node, so it is releasing this arbiter's vote")]
     TooFewServers,
     #[error(
         "This node cannot cast a vote until it has made contact with the other nodes, but the C version of the arbiter could \
@@ -135,7 +138,9 @@ impl LinkFault {
         match self {
             Self::ConnectFailed(_) => ServerLoss::Unreachable,
             Self::Closed => ServerLoss::Closed,
-            Self::ReadFailed(_) | Self::WriteFailed(_) => ServerLoss::LinkFailed,
+            Self::ReadFailed(_) | Self::TlsAlert(_) | Self::WriteFailed(_) => {
+                ServerLoss::LinkFailed
+            }
             Self::TlsFailed(_) => ServerLoss::TlsFailed,
         }
     }
@@ -285,8 +290,11 @@ impl Reason {
 
     /// Returns the cause for reports, unless it may be a stopped server or a broken network.
     pub(super) fn cause(&self) -> Option<FailureCause> {
-        if let Self::LinkLost(LinkFault::TlsFailed(_)) = self {
+        if let Self::LinkLost(LinkFault::TlsFailed(_) | LinkFault::TlsAlert(_)) = self {
             return Some(FailureCause::Tls);
+        }
+        if *self == Self::TooFewServers {
+            return Some(FailureCause::VoteReleased);
         }
         let Self::InitRefused(number) = self else {
             return self.tls_mismatch().map(FailureCause::from);
@@ -497,6 +505,10 @@ mod tests {
     fn failed_tls_is_a_cause() {
         let reason = Reason::LinkLost(LinkFault::TlsFailed(String::new()));
         assert_eq!(reason.cause(), Some(FailureCause::Tls));
+        let alert = Reason::LinkLost(LinkFault::TlsAlert(String::new()));
+        assert_eq!(alert.cause(), Some(FailureCause::Tls));
+        let released = Reason::TooFewServers.cause();
+        assert_eq!(released, Some(FailureCause::VoteReleased));
     }
 
     #[test]

@@ -1,5 +1,4 @@
 use super::Event;
-use crate::report::phrases::prefix;
 use serde::Serialize;
 
 /// Version of the JSON format of [`Record`]. It stays the same when fields are added.
@@ -23,6 +22,7 @@ pub struct Record {
 
 /// Daemon that reports an event.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 pub enum Source {
     /// `corosync-qnetd`.
@@ -48,26 +48,7 @@ impl Record {
     pub fn json(&self) -> String {
         serde_json::to_string(self).expect("records consist of texts, numbers and lists")
     }
-
-    /// Returns the same as [`json`](Self::json), but shortens `text` if the line would be too long
-    /// for a mail.
-    pub fn json_for_mail(&self) -> String {
-        const ELLIPSIS: &str = "...";
-        let json = self.json();
-        let (Some(text), excess @ 1..) =
-            (&self.event.text, json.len().saturating_sub(MAX_MAIL_LINE))
-        else {
-            return json;
-        };
-        let kept = prefix(text, text.len().saturating_sub(excess + ELLIPSIS.len()));
-        let mut shortened = self.clone();
-        shortened.event.text = Some(format!("{kept}{ELLIPSIS}"));
-        shortened.json()
-    }
 }
-
-/// Longest line in a mail, in bytes. RFC 5321 allows 998, but dma refuses a line of that length.
-pub(super) const MAX_MAIL_LINE: usize = 990;
 
 impl Source {
     /// Returns the name used in JSON.

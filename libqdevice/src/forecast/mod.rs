@@ -137,7 +137,7 @@ pub fn forecast_with_split(
 /// Whether another member has the vote of a server, although this node has none.
 fn only_others_have_vote(status: &DeviceReport, quorum: &QuorumView) -> bool {
     // A vote that needs no server says nothing about the servers.
-    status.keeps_vote != Some(true)
+    !status.keeps_vote
         && !quorum.has_vote(status.node)
         && status.membership.iter().any(|node| quorum.has_vote(*node))
 }

@@ -14,8 +14,8 @@ pub(super) struct Cluster {
     device_votes: u32,
     /// Votes needed for quorum.
     quorum: u32,
-    /// Votes in corosync.conf. `None` if an older daemon runs, which casts every vote that it gets.
-    configured: Option<ConfiguredVotes>,
+    /// Votes in corosync.conf.
+    configured: ConfiguredVotes,
     /// Number of configured servers.
     servers: usize,
     /// The nodes on which servers run, once for each server.
@@ -77,9 +77,10 @@ impl State {
         let members: BTreeSet<NodeId> = status.membership.iter().copied().collect();
         // A vote that a member may have kept does not imply a second arbiter. The health in
         // the forecast mentions both explanations.
-        let apart = match status.keeps_vote {
-            Some(true) => Vec::new(),
-            Some(false) | None => status.long_apart(),
+        let apart = if status.keeps_vote {
+            Vec::new()
+        } else {
+            status.long_apart()
         };
         let voters = members.iter().filter(|node| quorum.has_vote(**node));
         let (elsewhere, mut devices): (BTreeSet<NodeId>, BTreeSet<NodeId>) =
@@ -168,21 +169,17 @@ impl Cluster {
         servers: usize,
         hosting: Vec<NodeId>,
     ) -> Self {
-        let is_waiting = quorum.has_flag("wait-for-all");
         let votes: BTreeMap<NodeId, u32> = quorum
             .nodes
             .iter()
             .map(|node| (node.id, node.votes))
             .collect();
-        let configured = status.expected_votes_at_start.map(|expected| {
-            let of_node =
-                |node: &ConfiguredNode| (node.id, votes.get(&node.id).copied().unwrap_or(1));
-            ConfiguredVotes::new(
-                status.configured.iter().map(of_node).collect(),
-                Some(quorum.device_votes),
-                u32::try_from(expected).ok(),
-            )
-        });
+        let of_node = |node: &ConfiguredNode| (node.id, votes.get(&node.id).copied().unwrap_or(1));
+        let configured = ConfiguredVotes::new(
+            status.configured.iter().map(of_node).collect(),
+            Some(quorum.device_votes),
+            u32::try_from(status.expected_votes_at_start).ok(),
+        );
         Self {
             votes,
             configured,
@@ -194,8 +191,7 @@ impl Cluster {
             tie_breaker: status.server.tie_breaker,
             nodes: status.configured.iter().map(|node| node.id).collect(),
             has_leases: status.link.has_lease != Some(false),
-            keeps_vote: status.server.algorithm == Algorithm::Lms
-                && status.keeps_vote.unwrap_or(is_waiting),
+            keeps_vote: status.server.algorithm == Algorithm::Lms && status.keeps_vote,
         }
     }
 
@@ -279,8 +275,8 @@ impl Cluster {
 
     /// Whether a partition casts no vote, because the other nodes could be quorate without it.
     fn is_withheld(&self, part: &BTreeSet<NodeId>) -> bool {
-        let configured = self.configured.as_ref();
-        configured.is_some_and(|votes| votes.are_absent_quorate(|node| part.contains(&node)))
+        self.configured
+            .are_absent_quorate(|node| part.contains(&node))
     }
 
     fn votes_of(&self, part: &BTreeSet<NodeId>) -> u32 {

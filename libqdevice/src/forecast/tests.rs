@@ -23,12 +23,14 @@ impl Sample {
         let link = json!({"state": "connected", "protection": "plain", "connected_at_ms": 1, "echo_reply_at_ms": 1,
             "lease_ends_at_ms": 1, "heartbeat_ms": 2000, "connects": 1, "last_failure": null});
         let several = servers.iter().filter(|_| servers.len() > 1);
-        let several =
-            several.map(|host| json!({"host": host, "port": 5403, "vote": "ack", "link": link}));
+        let several = several.map(
+            |host| json!({"host": host, "port": 5403, "vote": "ack", "counts": true, "link": link}),
+        );
         let status = json!({"schema": 1, "report": "qdevice-status", "version": "1", "at_ms": 1, "node": 1,
             "cluster": "K", "timeout_ms": 10000, "sync_timeout_ms": 30000, "configuration_version": 1,
             "configured": configured.collect::<Vec<_>>(), "ring": {"node": 1, "seq": 4}, "membership": all,
             "quorate": true, "quorum_nodes": [], "expected_votes": expected,
+            "expected_votes_at_start": expected, "keeps_vote": false, "reaching": [1],
             "server": {"host": servers[0], "port": 5403, "tls": "supported", "algorithm": algorithm,
                 "tie_breaker": {"rule": "lowest"}, "keep_active_partition": true, "connect_timeout_ms": 8000,
                 "heartbeat_ms": 8000},
@@ -347,6 +349,7 @@ fn only_node_with_arbiter_goes_on() {
 
     let mut lost = Sample::new(2, "ffsplit", &["a"]);
     lost.status["link"]["state"] = json!("connecting");
+    lost.status["reaching"] = json!([]);
     lost.quorum["nodes"][0]["device"] = json!(["registered", "alive"]);
     let lines = lost.lines();
     assert!(lines[0].starts_with("node 1: go on [2] "), "{lines:?}");
@@ -430,7 +433,7 @@ fn random_sample(seed: u64) -> Sample {
     status["at_ms"] = json!(60_000);
     status["link"]["has_lease"] = json!(dice.below(3) > 0);
     status["keeps_vote"] = json!(dice.below(4) == 0);
-    status["expected_votes_at_start"] = json!((dice.below(2) == 0).then_some(votes));
+    status["expected_votes_at_start"] = json!(votes);
     status["server"]["keep_active_partition"] = json!(dice.below(2) == 0);
     let named = TieBreaker::Node(NodeId(1 + dice.below(nodes)));
     let rules = [TieBreaker::Lowest, TieBreaker::Highest, named];

@@ -31,10 +31,6 @@ pub enum TestResult {
     Unknown(String),
 }
 
-/// Released name of [`TestResult`].
-#[doc(hidden)]
-pub type Verdict = TestResult;
-
 /// Runs `corosync -t` with these contents of `corosync.conf`.
 ///
 /// It checks the syntax and section `totem`, reads the key and looks for this node in the node

@@ -28,6 +28,6 @@ pub mod watched;
 pub use help::{help, help_hint, help_options, show_help, show_version, version};
 pub use priority::lower_priority;
 pub use sockets::{
-    AcceptBackoff, Backoff, fit_backoff, host_name, is_closed_by_peer, open_file_advice,
-    socket_group, tune,
+    AcceptBackoff, Backoff, fit_backoff, host_name, interface_addresses, is_closed_by_peer,
+    open_file_advice, socket_group, tune,
 };

@@ -9,6 +9,8 @@ use nix::errno::Errno;
 use nix::sys::socket::setsockopt;
 use rustix::net::sockopt;
 use rustix::process::{Resource, getrlimit};
+use std::collections::BTreeSet;
+use std::net::IpAddr;
 use std::os::fd::AsFd;
 use std::sync::LazyLock;
 use std::time::Duration;
@@ -218,6 +220,18 @@ const DELAY: Duration = Duration::from_millis(200);
 pub fn host_name() -> String {
     let name = fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
     name.trim().to_owned()
+}
+
+/// Returns the addresses of all network interfaces. Empty if the kernel does not reveal them.
+pub fn interface_addresses() -> BTreeSet<IpAddr> {
+    let interfaces = nix::ifaddrs::getifaddrs().into_iter().flatten();
+    interfaces
+        .filter_map(|interface| {
+            let address = interface.address?;
+            let v4 = address.as_sockaddr_in().map(|it| it.ip().into());
+            v4.or(address.as_sockaddr_in6().map(|it| it.ip().into()))
+        })
+        .collect()
 }
 
 #[cfg(test)]

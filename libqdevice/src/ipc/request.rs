@@ -83,9 +83,6 @@ pub enum QdeviceRequest {
     ForceQuorum,
     /// Like [`ForceQuorum`](Self::ForceQuorum), but the order ends if the client disconnects before
     /// the vote is cast.
-    ///
-    /// An older daemon ignores the second word of the request, and closes the connection after its
-    /// reply.
     ForceQuorumAttached,
     /// Fails if [`ForceQuorum`](Self::ForceQuorum) would, and changes nothing.
     CheckForceQuorum,

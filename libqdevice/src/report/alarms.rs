@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 /// Cluster that has used this server, and has no connected node now.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct LostCluster {
     /// Cluster name; bytes that are not UTF-8 are replaced.
     pub name: String,
@@ -29,6 +30,7 @@ pub struct LostCluster {
 
 /// Cluster with a problem that keeps returning.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct UnstableCluster {
     /// Cluster name; bytes that are not UTF-8 are replaced.
     pub name: String,

@@ -8,16 +8,20 @@ use std::fmt::Write;
 
 /// Result of a check.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Finding {
     pub severity: Severity,
-    #[serde(default = "Code::of_earlier_release")]
     pub code: Code,
+    /// An English sentence whose wording may change.
     pub text: String,
+    /// The suggested fix; `null` if there is no problem.
+    #[cfg_attr(feature = "schema", schemars(with = "Option<String>"))]
     pub remedy: Option<Fix>,
 }
 
 /// Severity of a finding. The number is the exit status, as in monitoring plugins.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 pub enum Severity {
     Ok = 0,

@@ -72,8 +72,6 @@ words! {
         ProxmoxSyntax = "proxmox-syntax";
         /// This node's corosync.conf differs from the shared copy in Proxmox VE.
         ProxmoxCopy = "proxmox-copy";
-        /// Removing the device with pvecm would delete the hooks.
-        ProxmoxHooks = "proxmox-hooks";
         /// A heuristics command is missing or cannot be executed.
         HeuristicsCommand = "heuristics-command";
         /// A heuristics command does not finish within its time limit.
@@ -139,8 +137,6 @@ words! {
         LoopbackOnly = "loopback-only";
         /// Another program is using the arbiter's port.
         PortInUse = "port-in-use";
-        /// The firewall on the arbiter host is blocking the arbiter's port.
-        Firewall = "firewall";
         /// The arbiter rejected a client, which has not connected successfully since.
         ClientRejected = "client-rejected";
         /// The nodes of a cluster keep losing their connection.
@@ -196,13 +192,6 @@ words! {
     }
 }
 
-impl Code {
-    /// Returns the code of a finding from a release without codes.
-    pub(super) const fn of_earlier_release() -> Self {
-        Self::Unknown
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -232,15 +221,6 @@ mod tests {
                 !is_code || Code::ALL.map(Code::word).contains(&word),
                 "{word}"
             );
-        }
-
-        let schema: serde_json::Value =
-            serde_json::from_str(include_str!("../../../docs/json-schema.json")).unwrap();
-        let words = schema["$defs"]["code"]["anyOf"][0]["enum"]
-            .as_array()
-            .unwrap();
-        for code in Code::ALL {
-            assert!(words.contains(&code.word().into()), "{code:?}");
         }
     }
 }

@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 
 /// Output of `corosync-qnetd-tool history --json`: decisions about one cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct History {
     #[serde(flatten)]
     pub heading: Heading,
@@ -14,12 +15,12 @@ pub struct History {
     /// Latest decisions, oldest first. Older ones are discarded.
     pub decisions: Vec<Decision>,
     /// Last failure of each client that sent this cluster name, oldest first.
-    #[serde(default)]
     pub failures: Vec<Failure>,
 }
 
 /// Decision with its inputs and results.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Decision {
     /// Sequence number; grows by one with every decision of the server.
     pub sequence: u64,
@@ -38,6 +39,7 @@ pub struct Decision {
 
 /// Last reports of a node before a decision.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Input {
     pub node: NodeId,
     pub ring: RingId,
@@ -51,6 +53,7 @@ pub struct Input {
 
 /// Vote that the server pushed to a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Told {
     pub node: NodeId,
     pub vote: Vote,
@@ -60,6 +63,7 @@ pub struct Told {
 
 /// Output of `corosync-qnetd-tool what-if --json`: decision that a given split would lead to.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct WhatIf {
     #[serde(flatten)]
     pub heading: Heading,
@@ -75,6 +79,7 @@ pub struct WhatIf {
 
 /// Result of a simulated split.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Outcome {
     pub finding: Finding,
     /// Nodes that would finally have the vote.

@@ -10,13 +10,14 @@ use serde::{Deserialize, Serialize};
 
 /// Output of `corosync-qdevice-tool -s --json`: the node, its server and its vote.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct DeviceReport {
     #[serde(flatten)]
     pub heading: Heading,
     pub node: NodeId,
     /// Cluster name; bytes that are not UTF-8 are replaced.
     pub cluster: String,
-    /// Result of [`judge`](super::judge) for this report.
+    /// Most urgent problem of this node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub health: Option<Health>,
     /// Warning about the problems that keep returning, whether or not they are present now.
@@ -44,18 +45,14 @@ pub struct DeviceReport {
     /// Nodes known to votequorum.
     pub quorum_nodes: Vec<QuorumNode>,
     pub expected_votes: u32,
-    /// Expected votes of a corosync that has just started with this node's corosync.conf. Older
-    /// daemons do not say it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub expected_votes_at_start: Option<u64>,
+    /// Expected votes of a corosync that has just started with this node's corosync.conf.
+    pub expected_votes_at_start: u64,
     /// Value of `quorum.expected_votes` that corosync.conf needs. Only while the node casts no vote
     /// for lack of it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub needed_expected_votes: Option<u64>,
-    /// Whether the node keeps its vote without a server, until its ring changes. Older daemons do
-    /// not say it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub keeps_vote: Option<bool>,
+    /// Whether the node keeps its vote without a server, until its ring changes.
+    pub keeps_vote: bool,
     /// The order of an administrator to cast the vote without an arbiter. `null` if there is none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub forced: Option<ForcedReport>,
@@ -84,8 +81,7 @@ pub struct DeviceReport {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub other_host_names: Vec<NodeId>,
     /// Nodes that are known to be connected to enough of the servers that count.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub reaching: Option<Vec<NodeId>>,
+    pub reaching: Vec<NodeId>,
     /// Failure to store the agreement. `null` if no node has reported one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub storage: Option<StorageReport>,
@@ -98,7 +94,7 @@ pub struct DeviceReport {
     /// Nodes of this partition that are connected to none of this node's servers.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub apart: Vec<ApartNode>,
-    /// Connected nodes that run the C program or an earlier release.
+    /// Connected nodes that take no part in the agreement on arbiters, such as C nodes.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub other_programs: Vec<NodeId>,
     /// Nodes in this partition or at this node's servers that have another `nodelist`.
@@ -119,6 +115,7 @@ pub struct DeviceReport {
 
 /// Servers whose votes count on all nodes.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct AgreementReport {
     /// Names of the servers that count.
     pub servers: Vec<String>,
@@ -140,6 +137,7 @@ impl AgreementReport {
 
 /// Failure to store the agreement.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct StorageReport {
     /// Nodes that cannot store it.
     pub failing: Vec<NodeId>,
@@ -151,6 +149,7 @@ pub struct StorageReport {
 
 /// Node of this partition that is connected to none of this node's servers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ApartNode {
     pub node: NodeId,
     /// Since when.
@@ -159,28 +158,27 @@ pub struct ApartNode {
 
 /// Node that keeps the others from counting other servers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct AwaitedNode {
     pub node: NodeId,
     pub reason: AwaitedFor,
 }
 
-/// Condition that a node must fulfil before it can count other servers.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum AwaitedFor {
-    /// It shares no connected server with this node.
-    Connection,
-    /// Its daemon has started with other servers in corosync.conf.
-    Configuration,
-    /// Half of the new servers or fewer answer it, or they do not back its vote.
-    NewServers,
-    /// It cannot write the file with the agreement.
-    Disk,
-    /// The name of a new server leads it to another machine than this node.
-    OtherServer,
-    /// A word that only a later release knows. Daemons never write it.
-    #[serde(other)]
-    Unknown,
+words! {
+    /// Condition that a node must fulfil before it can count other servers.
+    pub enum AwaitedFor {
+        /// It shares no connected server with this node.
+        Connection = "connection";
+        /// Its daemon has started with other servers in corosync.conf.
+        Configuration = "configuration";
+        /// Half of the new servers or fewer answer it, or they do not back its vote.
+        NewServers = "new-servers";
+        /// It cannot write the file with the agreement.
+        Disk = "disk";
+        /// The name of a new server leads it to another machine than this node.
+        OtherServer = "other-server";
+        _ => Unknown;
+    }
 }
 
 impl DeviceReport {
@@ -223,10 +221,7 @@ impl DeviceReport {
 
     /// Whether this node is connected to enough of the servers that count.
     pub fn reaches_arbiters(&self) -> bool {
-        match &self.reaching {
-            Some(reaching) => reaching.contains(&self.node),
-            None => self.link.state == ConnectionState::Connected,
-        }
+        self.reaching.contains(&self.node)
     }
 
     /// Whether the arbiters can tell this node at present which other nodes are connected.
@@ -261,15 +256,14 @@ impl DeviceReport {
 
 /// Server of a node that uses several servers.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct BackingServer {
     /// Host name or address.
     pub host: String,
     pub port: u16,
     /// Last decision of the server.
     pub vote: Vote,
-    /// Whether the vote of this server counts. Older daemons do not say it: `agreement` then names
-    /// those that count.
-    #[serde(default = "yes")]
+    /// Whether the vote of this server counts.
     pub counts: bool,
     pub link: LinkReport,
     /// Another name of the same server, under which the node is connected.
@@ -277,17 +271,16 @@ pub struct BackingServer {
     pub same_as: Option<String>,
 }
 
-const fn yes() -> bool {
-    true
-}
-
 impl BackingServer {
     /// Whether the server has answered the last failed attempt to connect.
     pub(crate) fn rejects_node(&self) -> bool {
-        self.link
-            .last_failure
-            .as_ref()
-            .is_some_and(|failure| failure.cause.is_some() || failure.is_of_tls())
+        self.failure_cause()
+            .is_some_and(|cause| cause != FailureCause::VoteReleased)
+    }
+
+    /// Returns the cause of the last failure, unless it may be a stopped server or a broken network.
+    pub fn failure_cause(&self) -> Option<FailureCause> {
+        self.link.last_failure.as_ref()?.cause
     }
 
     pub fn is_connected(&self) -> bool {
@@ -297,6 +290,7 @@ impl BackingServer {
 
 /// Node as votequorum reports it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct QuorumNode {
     pub id: NodeId,
     pub state: Option<NodeState>,
@@ -304,6 +298,7 @@ pub struct QuorumNode {
 
 /// Configured server, and the settings that this node uses for it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ServerChoice {
     /// Host name or address.
     pub host: String,
@@ -322,6 +317,7 @@ pub struct ServerChoice {
 
 /// Connection to the server.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct LinkReport {
     pub state: ConnectionState,
     /// Protection of the connection; `null` while disconnected.
@@ -333,17 +329,13 @@ pub struct LinkReport {
     /// When this node withdraws its vote, unless the server replies before.
     pub lease_ends_at_ms: Option<Moment>,
     /// Interval between heartbeats that this node has announced last; `null` while disconnected.
-    #[serde(default)]
     pub heartbeat_ms: Option<u64>,
     /// Shorter of the last two times that the server needed to reply; `null` while disconnected.
-    #[serde(default)]
     pub round_trip_ms: Option<u64>,
     /// Longest round trip with which this node can cast the vote of the server; `null` while
     /// disconnected.
-    #[serde(default)]
     pub round_trip_limit_ms: Option<u64>,
     /// Whether the server gives leases. The C server does not. `null` while disconnected.
-    #[serde(default)]
     pub has_lease: Option<bool>,
     /// Whether this node had its last vote from another server, and the nodes have no agreement.
     /// This server then waits for all nodes.
@@ -392,18 +384,16 @@ impl LinkReport {
 
 /// Failed attempt to connect, or lost connection.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct LinkFailure {
     pub at_ms: Moment,
     /// Reason, as in the log.
     pub text: String,
-    /// Cause, if it is another than a stopped server or a broken network. Older daemons do not say
-    /// it.
+    /// Cause, if it is another than a stopped server or a broken network.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cause: Option<FailureCause>,
 }
 
-// The released `LinkFault` and the reports of released daemons carry a failure only as a line of
-// the log, so these methods read it.
 impl LinkFailure {
     /// Returns the text without the fix that it may end with.
     pub(crate) fn reason(&self) -> &str {
@@ -413,10 +403,7 @@ impl LinkFailure {
 
     /// Whether the server has answered, but TLS has failed.
     pub fn is_of_tls(&self) -> bool {
-        // With TLS 1.3, a node reads the alert of the server only after its handshake. So only the
-        // text shows it.
-        let alerts = ["the server aborted the handshake", "the server rejected"];
-        self.cause == Some(FailureCause::Tls) || alerts.iter().any(|one| self.text.contains(one))
+        self.cause == Some(FailureCause::Tls)
     }
 }
 
@@ -443,6 +430,8 @@ words! {
         ClusterRequiresTls = "cluster-requires-tls";
         /// The node shares no ring address with the known nodes of this cluster name.
         OtherAddresses = "other-addresses";
+        /// The node has disconnected on purpose, because too few of its servers vote for it.
+        VoteReleased = "vote-released";
         _ => Unknown;
     }
 }
@@ -464,6 +453,7 @@ words! {
 
 /// Vote of the device.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct CastReport {
     pub vote: Vote,
     /// Whether the device currently casts its vote periodically.
@@ -478,6 +468,7 @@ pub struct CastReport {
 
 /// Change of the vote that the node casts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct VoteChange {
     /// Sequence number; grows by one with every change.
     pub sequence: u64,

@@ -195,13 +195,6 @@ impl From<String> for Fix {
     }
 }
 
-/// Stays for programs that were written for an earlier release.
-impl From<&str> for Fix {
-    fn from(text: &str) -> Self {
-        by_hand(text)
-    }
-}
-
 impl From<Fix> for String {
     fn from(fix: Fix) -> Self {
         fix.text

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 /// An administrator's order to cast the vote without an arbiter.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ForcedReport {
     /// Whether the node casts the vote. Otherwise it still waits for the leases of the absent
     /// nodes.

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 /// Output of `corosync-qdevice-tool forecast --json`: every single failure of the cluster as it
 /// is now, and its effect.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Forecast {
     #[serde(flatten)]
     pub heading: Heading,
@@ -36,6 +37,7 @@ pub struct Forecast {
 
 /// Effect of a single failure.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Prediction {
     pub failure: Failure,
     /// Nodes that are quorate afterwards.
@@ -73,6 +75,11 @@ impl Prediction {
 
 /// Single failure.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(
+    feature = "schema",
+    derive(schemars::JsonSchema),
+    schemars(rename = "SingleFailure")
+)]
 #[serde(tag = "kind", rename_all = "kebab-case")]
 pub enum Failure {
     /// A node loses its power or its whole network.

@@ -5,8 +5,9 @@ pub const SCHEMA: u32 = 1;
 
 /// Common header of all reports.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Heading {
-    /// [`SCHEMA`] of the program that wrote the report.
+    /// Version of the schema.
     pub schema: u32,
     /// Kind of report: `qnetd-status`, `qnetd-list` and so on.
     pub report: String,
@@ -31,5 +32,6 @@ impl Heading {
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize,
 )]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(transparent)]
 pub struct Moment(pub u64);

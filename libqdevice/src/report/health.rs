@@ -7,6 +7,7 @@ use std::fmt;
 
 /// Most urgent problem of a node. Every output shows this, and draws no conclusions of its own.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Health {
     pub state: HealthState,
     /// Severity, cause and fix. The English texts may change.

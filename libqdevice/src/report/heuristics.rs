@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 /// Heuristics of the node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct HeuristicsReport {
     /// When heuristics run.
     pub mode: HeuristicsMode,
@@ -19,7 +20,6 @@ pub struct HeuristicsReport {
     /// Result of the last run for a new connection to the server.
     pub connect: Heuristics,
     /// Time limit of a run for a new membership.
-    #[serde(default)]
     pub sync_timeout_ms: u64,
 }
 
@@ -50,6 +50,7 @@ impl HeuristicsMode {
 /// Output of `corosync-qdevice-tool heuristics --json`: results of the last run of the heuristics
 /// commands.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct HeuristicsRun {
     #[serde(flatten)]
     pub heading: Heading,
@@ -64,6 +65,7 @@ pub struct HeuristicsRun {
 
 /// Result of one command.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct CommandResult {
     /// Name in the configuration, without `exec_`.
     pub name: String,
@@ -107,17 +109,19 @@ impl CommandResult {
     }
 }
 
-/// How a command ended.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum CommandEnd {
-    Exited,
-    Killed,
-    NotStarted,
-    /// Still running when the heuristics run ended: it timed out, or another command failed.
-    #[default]
-    Unfinished,
-    /// A word that only a later release knows. Daemons never write it.
-    #[serde(other)]
-    Unknown,
+words! {
+    /// How a command ended.
+    #[derive(Default)]
+    pub enum CommandEnd {
+        /// It has exited with a status.
+        Exited = "exited";
+        /// A signal has ended it.
+        Killed = "killed";
+        /// It could not be started.
+        NotStarted = "not-started";
+        /// Still running when the heuristics run ended: it timed out, or another command failed.
+        #[default]
+        Unfinished = "unfinished";
+        _ => Unknown;
+    }
 }

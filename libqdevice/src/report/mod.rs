@@ -1,8 +1,7 @@
 //! JSON reports that the daemons write and the tools read. docs/json-schema.json describes them.
 //!
-//! New fields may be added at any time. They need a default that is never wrong, because tools also
-//! read reports of older daemons. The schema does not require them but has a `$comment` there.
-//! Removing a field or changing its meaning needs a new [`SCHEMA`].
+//! A new field needs a default that is never wrong, because the tools also read the reports of the
+//! latest release's daemons. A field that changes its meaning needs a new [`SCHEMA`].
 //! Times are milliseconds since 1970, UTC; durations are milliseconds. `null` means not applicable.
 
 mod alarms;
@@ -23,7 +22,6 @@ mod problem;
 mod quorum;
 mod server;
 
-pub use crate::base::{Protection, Trigger};
 pub use alarms::{
     LostCluster, REJECTION_FIX, UnstableCluster, lost_cluster_fix, stopped_cluster_fix,
 };
@@ -41,7 +39,6 @@ pub use health::{Condition, Health, HealthLevel, HealthState, NoTakeOver};
 pub use heuristics::{CommandEnd, CommandResult, HeuristicsMode, HeuristicsReport, HeuristicsRun};
 pub use hooks::{HookReport, HookRun, HooksReport};
 pub(crate) use judgement::Diagnosis;
-pub(crate) use judgement::RELEASED_VOTE;
 pub use judgement::{
     BROKEN_LINK_FIX, CANCEL_WAIT, ClusterDiagnosis, Exclusion, RENAME_CLUSTER, apart_fix,
     check_take_over, cluster_condition, diagnose, judge, node_condition, rename_otherwise,

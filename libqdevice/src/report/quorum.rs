@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 /// Output of `corosync-qdevice-tool quorum --json`: data of votequorum, as in
 /// corosync-quorumtool.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct QuorumView {
     #[serde(flatten)]
     pub heading: Heading,
@@ -25,10 +26,8 @@ pub struct QuorumView {
     pub device_votes: u32,
     /// Time without a token after which corosync looks for a failed node. `null` if corosync does
     /// not say it.
-    #[serde(default)]
     pub token_ms: Option<u64>,
     /// Time that corosync then waits for a silent node. `null` if corosync does not say it.
-    #[serde(default)]
     pub consensus_ms: Option<u64>,
 }
 
@@ -122,6 +121,7 @@ impl QuorumView {
 
 /// Votes of one node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct VoterReport {
     pub id: NodeId,
     pub state: NodeState,

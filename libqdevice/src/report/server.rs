@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// Output of `corosync-qnetd-tool -s --json`: state of the server.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ServerReport {
     #[serde(flatten)]
     pub heading: Heading,
@@ -34,7 +35,6 @@ pub struct ServerReport {
     /// Certificates that the server uses: its own and those of trusted CAs.
     pub certificates: Vec<Certificate>,
     /// Last failure of each client, oldest first. The number of entries is limited.
-    #[serde(default)]
     pub failures: Vec<Failure>,
     /// Clusters that have used this server, and have no connected node now.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -49,6 +49,11 @@ pub struct ServerReport {
 
 /// Failure of a client: the server rejected or disconnected it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(
+    feature = "schema",
+    derive(schemars::JsonSchema),
+    schemars(rename = "ClientFailure")
+)]
 pub struct Failure {
     pub at_ms: Moment,
     /// Cluster that the client has named, if any.
@@ -64,6 +69,7 @@ pub struct Failure {
 
 /// Number of connections by protection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Clients {
     /// All connections.
     pub connected: u64,
@@ -81,6 +87,7 @@ pub struct Clients {
 
 /// Certificate that a daemon uses.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Certificate {
     pub subject: String,
     pub not_after_ms: Moment,
@@ -88,6 +95,7 @@ pub struct Certificate {
 
 /// Output of `corosync-qnetd-tool -l --json`: the clusters.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ClusterList {
     #[serde(flatten)]
     pub heading: Heading,
@@ -99,6 +107,7 @@ pub struct ClusterList {
 
 /// State of one cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ClusterReport {
     /// Cluster name; bytes that are not UTF-8 are replaced.
     pub name: String,
@@ -126,6 +135,7 @@ pub struct ClusterReport {
 
 /// Disconnected node that may still cast the vote.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct WaitsFor {
     pub node: NodeId,
     /// When the vote of the node expires.
@@ -134,6 +144,7 @@ pub struct WaitsFor {
 
 /// Event counters of a cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Counts {
     pub votes_sent: VotesSent,
     pub disconnects: Disconnects,
@@ -141,6 +152,7 @@ pub struct Counts {
 
 /// Number of votes sent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct VotesSent {
     /// ACK: the node may cast the vote.
     pub ack: u64,
@@ -154,17 +166,16 @@ pub type Disconnects = BTreeMap<String, u64>;
 
 /// Connected node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct NodeReport {
     pub id: NodeId,
-    /// Name of the node. `None` if the node did not send it, or if the daemon is of a release that
-    /// does not say it.
+    /// Name of the node. Missing if the node did not send it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub name: Option<NodeName>,
     /// Peer address: `address:port`.
     pub address: String,
     pub protection: Protection,
-    /// SHA-256 of the node's certificate. `None` if it has shown none, or if the daemon is of a
-    /// release that does not say it.
+    /// SHA-256 of the node's certificate. Missing if it has shown none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub certificate: Option<String>,
     pub connected_at_ms: Moment,
@@ -179,15 +190,12 @@ pub struct NodeReport {
     pub membership: Vec<NodeId>,
     pub heuristics: HeuristicsResults,
     /// Whether votequorum considers the node's partition quorate. False until the node reports it.
-    /// `None` if the daemon is of a release that does not say it.
-    pub quorate: Option<bool>,
+    pub quorate: bool,
     /// Last vote of any kind sent to the node.
     pub vote: Option<Vote>,
     /// Last ACK or NACK sent to the node.
     pub ruling: Option<Vote>,
-    /// Last vote other than `no-change`: the one that the node follows. `None` if there is none, or
-    /// if the daemon is of a release that does not say it.
-    #[serde(default)]
+    /// Last vote other than `no-change`: the one that the node follows.
     pub current_vote: Option<Vote>,
     /// Whether the node may cast the vote now. Always false for the algorithm `test`.
     pub may_cast: bool,
@@ -198,6 +206,7 @@ pub struct NodeReport {
 
 /// Node in a configuration.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ConfiguredNode {
     pub id: NodeId,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -208,6 +217,7 @@ pub struct ConfiguredNode {
 
 /// Heuristics results of a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct HeuristicsResults {
     /// Latest result, which the server uses for its decisions.
     pub latest: Heuristics,
@@ -215,17 +225,6 @@ pub struct HeuristicsResults {
     pub membership: Heuristics,
     /// Last result sent between membership changes.
     pub regular: Heuristics,
-}
-
-impl NodeReport {
-    /// Returns the vote that the node follows. `None` if it has none.
-    pub fn last_vote(&self) -> Option<Vote> {
-        let of_earlier_release = match self.vote {
-            Some(Vote::NoChange) => self.ruling,
-            other => other,
-        };
-        self.current_vote.or(of_earlier_release)
-    }
 }
 
 impl ClusterReport {

@@ -44,18 +44,12 @@ pub use refusal::{Cause, Refusal};
 pub use registry::StoredRegistry;
 pub use settings::QnetdSettings;
 
-pub use crate::report::Protection;
-
 use crate::base::{ClusterName, Diagnostic, NodeId, Time};
 use crate::vote::Grant;
 use context::Turn;
 use diagnostics::ServerHistory;
 use registry::Registry;
 use routing::Parts;
-
-/// Released name of [`ClientCertificate`].
-#[doc(hidden)]
-pub type Identity = ClientCertificate;
 
 /// State machine of `corosync-qnetd`.
 ///

@@ -5,9 +5,10 @@
 //! guard. So a fault here cannot give the vote to two partitions.
 
 use super::cluster::{Candidate, Cluster, Session};
-use super::{Protection, Refusal, ServerConfig};
+use super::{Refusal, ServerConfig};
 use crate::base::{
-    ClusterName, Diagnostic, Millis, RingAddresses, StoredFault, Time, TlsSupport, parse_stored,
+    ClusterName, Diagnostic, Millis, Protection, RingAddresses, StoredFault, Time, TlsSupport,
+    parse_stored,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;

@@ -14,6 +14,7 @@ pub struct TlsFault {
     text: String,
     fix: Option<Fix>,
     is_closed: bool,
+    is_alert: bool,
 }
 
 /// How to fix a failed handshake.
@@ -44,6 +45,7 @@ impl TlsFault {
             text: text.into(),
             fix,
             is_closed: false,
+            is_alert: false,
         }
     }
 
@@ -107,6 +109,12 @@ impl TlsFault {
         self.is_closed
     }
 
+    /// Whether an error of an established connection is an alert of the peer.
+    pub fn is_alert(error: &io::Error) -> bool {
+        let fault: Option<&Self> = error.get_ref().and_then(|inner| inner.downcast_ref());
+        fault.is_some_and(|fault| fault.is_alert)
+    }
+
     /// Returns the fix, if it is known.
     pub const fn fix(&self) -> Option<Fix> {
         self.fix
@@ -163,7 +171,10 @@ fn described(error: &Error, of_socket: Option<io::Error>, side: Side) -> TlsFaul
                 "{own} and {other} have no TLS version or cipher in common ({reason}): check the crypto policy on both hosts"
             ))
         }
-        alert @ ALERT_FIRST..=ALERT_LAST => explain_alert(alert - ALERT_FIRST, side, reason),
+        alert @ ALERT_FIRST..=ALERT_LAST => TlsFault {
+            is_alert: true,
+            ..explain_alert(alert - ALERT_FIRST, side, reason)
+        },
         _ => TlsFault::internal(reason),
     }
 }

@@ -1,6 +1,7 @@
 use super::peer_check::shown_name;
+use crate::base::shell_word;
 use crate::certs::{
-    Anchors, Credential, Description, Role, Side, certified_names, renewal_command, shell_word,
+    Anchors, Credential, Description, Role, Side, certified_names, renewal_command,
 };
 use crate::report::{Certificate, Moment};
 use openssl::asn1::{Asn1Time, Asn1TimeRef};

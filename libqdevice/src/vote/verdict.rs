@@ -17,6 +17,11 @@ pub struct Verdict {
 
 /// Decision of an algorithm about a cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[cfg_attr(
+    feature = "schema",
+    derive(schemars::JsonSchema),
+    schemars(rename = "Assessment")
+)]
 #[serde(tag = "seen", rename_all = "kebab-case")]
 pub enum Finding {
     /// Not judged: the event does not change any vote.

@@ -1,91 +1,80 @@
 use crate::roff::{literal, text, variable};
+use roxmltree::{Document, Node, ParsingOptions};
 
 /// Formats the interfaces of an introspection file with the descriptions of their members.
-///
-/// Supports only files like those in `dist/dbus/`, which have one element per line.
 pub(crate) fn members(xml: &str) -> String {
-    let (mut page, mut description) = (String::new(), String::new());
-    let mut member: Option<Member> = None;
-    let mut in_comment = false;
-    for line in xml.lines().map(str::trim) {
-        if in_comment {
-            in_comment = line != "-->";
-            if in_comment {
-                description.extend([&text(line), "\n"]);
+    let options = ParsingOptions {
+        allow_dtd: true,
+        ..ParsingOptions::default()
+    };
+    let file = Document::parse_with_options(xml, options).expect("the file is compiled in");
+    let mut page = String::new();
+    for element in file.descendants() {
+        let name = attribute(element, "name");
+        let head = match element.tag_name().name() {
+            "interface" => {
+                page.extend([".SH ", &text(name), "\n"]);
+                continue;
             }
-            continue;
-        }
-        if line == "<!--" {
-            (in_comment, description) = (true, String::new());
-            continue;
-        }
-        let name = attribute(line, "name").unwrap_or_default();
-        let kind = attribute(line, "type").unwrap_or_default();
-        let (element, _) = line.split_once(' ').unwrap_or((line, ""));
-        match element {
-            "<interface" => page.extend([".SH ", &text(name), "\n"]),
-            "<property" => {
-                let changes = match attribute(line, "access") {
-                    Some("readwrite") => ", writable",
-                    _ => "",
-                };
-                let head = format!("property {} {}{changes}", literal(name), variable(kind));
-                page.extend([".TP\n", &head, "\n", &description]);
+            "property" => property(element),
+            kind @ ("method" | "signal") => {
+                format!("{kind} {}{}", literal(name), signature(element))
             }
-            "<method" | "<signal" => {
-                member = Some(Member {
-                    head: format!("{} {}", &element[1..], literal(name)),
-                    arguments: [Vec::new(), Vec::new()],
-                    description: std::mem::take(&mut description),
-                });
-            }
-            "<arg" => {
-                if let Some(member) = &mut member {
-                    let is_result = attribute(line, "direction") == Some("out");
-                    let argument = format!("{} {}", text(name), variable(kind));
-                    member.arguments[usize::from(is_result)].push(argument.trim().to_owned());
-                }
-            }
-            "</method>" | "</signal>" => {
-                if let Some(member) = member.take() {
-                    page += &member.format();
-                }
-            }
-            _ => {}
-        }
+            _ => continue,
+        };
+        page.extend([".TP\n", &head, "\n", &description(element)]);
     }
     page
 }
 
-/// Method or signal.
-struct Member {
-    head: String,
-    /// Input arguments, followed by output arguments.
-    arguments: [Vec<String>; 2],
-    description: String,
+fn property(element: Node<'_, '_>) -> String {
+    let changes = match attribute(element, "access") {
+        "readwrite" => ", writable",
+        _ => "",
+    };
+    let name = literal(attribute(element, "name"));
+    format!(
+        "property {name} {}{changes}",
+        variable(attribute(element, "type"))
+    )
 }
 
-impl Member {
-    fn format(&self) -> String {
-        let [arguments, results] = self.arguments.each_ref().map(|list| list.join(", "));
-        let results = if results.is_empty() {
-            String::new()
-        } else {
-            format!(" returns {results}")
-        };
-        let description = if self.description.is_empty() {
-            "\\&\n"
-        } else {
-            &self.description
-        };
-        format!(".TP\n{}({arguments}){results}\n{description}", self.head)
+/// Formats the arguments and results of a method or signal.
+fn signature(member: Node<'_, '_>) -> String {
+    let (mut arguments, mut results) = (Vec::new(), Vec::new());
+    for arg in member.children().filter(|child| child.has_tag_name("arg")) {
+        let words = format!(
+            "{} {}",
+            text(attribute(arg, "name")),
+            variable(attribute(arg, "type"))
+        );
+        match attribute(arg, "direction") {
+            "out" => results.push(words.trim().to_owned()),
+            _ => arguments.push(words.trim().to_owned()),
+        }
+    }
+    let returns = if results.is_empty() { "" } else { " returns " };
+    format!("({}){returns}{}", arguments.join(", "), results.join(", "))
+}
+
+/// Formats the comment before a member.
+fn description(member: Node<'_, '_>) -> String {
+    let before = member.prev_siblings().skip(1).find(|node| !node.is_text());
+    match before
+        .filter(Node::is_comment)
+        .and_then(|comment| comment.text())
+    {
+        Some(comment) => comment
+            .trim()
+            .lines()
+            .map(|line| text(line.trim()) + "\n")
+            .collect(),
+        None => "\\&\n".to_owned(),
     }
 }
 
-/// Returns the value of an attribute.
-fn attribute<'a>(line: &'a str, name: &str) -> Option<&'a str> {
-    let (_, rest) = line.split_once(&format!(" {name}=\""))?;
-    rest.split('"').next()
+fn attribute<'a>(element: Node<'a, '_>, name: &str) -> &'a str {
+    element.attribute(name).unwrap_or_default()
 }
 
 #[cfg(test)]

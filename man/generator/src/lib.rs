@@ -6,6 +6,7 @@
 //! page        fills in the manual pages in pages/
 //! bus         members of D-Bus interfaces, from the introspection files
 //! roff        escapes text for man(7)
+//! schema      docs/json-schema.json
 //! completion  completion script of one program
 //! ```
 //!
@@ -16,6 +17,7 @@ mod completion;
 mod page;
 mod programs;
 mod roff;
+mod schema;
 
 pub use page::{Mistake, PageError};
 pub use programs::{CLUSTERS, front_ends, programs, subcommands};
@@ -38,7 +40,10 @@ pub struct File {
 ///
 /// A page describes an option or a command that the program does not have.
 pub fn files() -> Result<Vec<File>, PageError> {
-    let mut files = Vec::new();
+    let mut files = vec![File {
+        path: "docs/json-schema.json".into(),
+        text: schema::text(),
+    }];
     for (name, text) in page::all()? {
         let path = PathBuf::from("man").join(name);
         files.push(File { path, text });

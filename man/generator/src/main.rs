@@ -14,6 +14,9 @@ fn main() -> Result<()> {
         }
         fs::write(&path, &file.text).with_context(|| path.display().to_string())?;
     }
-    println!("{} files written to man/ and completions/", files.len());
+    println!(
+        "{} files written to man/, completions/ and docs/",
+        files.len()
+    );
     Ok(())
 }

@@ -9,10 +9,9 @@ use crate::shared::check::{
 use crate::shared::env::Env;
 use crate::shared::findings::{Findings, Severity};
 use crate::shared::inventory::names;
-use libqdevice::base::ClusterName;
+use libqdevice::base::{ClusterName, shell_word};
 use libqdevice::certs::{
     CLUSTER_NICKNAME, CertError, Credential, Identity, Role, Side, certified_names, enrol_command,
-    shell_word,
 };
 use libqdevice::client::server_names;
 use libqdevice::corosync_conf::{ConfFault, CorosyncConf};

@@ -49,9 +49,7 @@ pub(crate) fn danger_of_other_database(dir: &Path) -> Option<String> {
 pub(crate) fn has_kept_vote() -> bool {
     let report = Source::at(&socket()).read::<DeviceReport>(&QdeviceJson::Status.line());
     report.is_ok_and(|report| {
-        report.keeps_vote == Some(true)
-            && report.quorate
-            && report.membership.len() < report.configured.len()
+        report.keeps_vote && report.quorate && report.membership.len() < report.configured.len()
     })
 }
 

@@ -6,27 +6,28 @@ use crate::node::probe::{Outcome, Target, probe};
 use crate::shared::env::Env;
 use crate::shared::failure::Failure;
 use crate::shared::join_link::{Link, SignMe, Signed, Terms, Welcome, run_to_end};
-use libqdevice::base::{ClusterName, Millis, unhex};
+use libqdevice::base::{ClusterName, Millis, host_text, shell_word, unhex};
 use libqdevice::certs::{
     Anchors, CertError, CertifiedName, Credential, JoinToken, Key, KeyKind, Request, SERVER_NAME,
-    Side, TokenFault, TokenKey, certified_names, chain_fault, generate_key, host_text,
-    parse_certificate, shell_word,
+    Side, TokenFault, TokenKey, certified_names, chain_fault, generate_key, parse_certificate,
 };
-use libqdevice::io::clock;
-use libqdevice::io::host_name;
+use libqdevice::io::{clock, host_name};
 use libqdevice::tls::Connector;
 use libqdevice::wire::{Hello, JoinMessage};
 use openssl::ssl::{Ssl, SslContext, SslMethod, SslVerifyMode, SslVersion};
 use openssl::x509::{X509, X509Req};
 use std::io;
+use std::net::SocketAddr;
 use std::path::Path;
 use std::pin::Pin;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::net::TcpStream;
+use tokio::net::{TcpStream, lookup_host};
 use tokio::time::error::Elapsed;
 use tokio::time::{sleep, timeout};
 use tokio_openssl::SslStream;
+use tool_common::address::Family;
+use tool_common::firewall;
 
 pub(super) fn has_other_ca(dir: &Path, token: &JoinToken) -> bool {
     identity(dir).is_ok_and(|own| !own.anchors.iter().any(|anchor| token.is_of(anchor)))
@@ -173,7 +174,9 @@ impl Joining {
                     Ok(value) => return Ok(value),
                     Err(Attempt::Failed(failure)) => return Err(failure),
                     Err(Attempt::Retry(reason)) if clock::now() >= end => {
-                        return Err(self.unreachable(&reason));
+                        return Err(
+                            self.unreachable(&reason, "Check that corosync-qnetd is running")
+                        );
                     }
                     Err(Attempt::Retry(_)) => {
                         let random = libqdevice::certs::random::<1>()?;
@@ -185,11 +188,10 @@ impl Joining {
         result.map_err(|error| Failure::failed(format!("Cannot connect: {error}")))?
     }
 
-    fn unreachable(&self, reason: &str) -> Failure {
+    fn unreachable(&self, reason: &str, fix: &str) -> Failure {
         let server = &self.server;
         Failure::failed(format!(
-            "Cannot join through {server}: {reason}. Check that corosync-qnetd is running and that the port is open, then try \
-             again."
+            "Cannot join through {server}: {reason}. {fix}. Then try again."
         ))
         .exiting_with(3)
     }
@@ -235,11 +237,23 @@ impl Joining {
     }
 
     async fn connect(&self) -> Result<TcpStream, Attempt> {
-        let connect = TcpStream::connect((self.token.host.as_str(), self.token.port));
-        timeout(CONNECT_TIMEOUT, connect)
+        let (host, port) = (self.token.host.as_str(), self.token.port);
+        let addresses: Vec<SocketAddr> = timeout(CONNECT_TIMEOUT, lookup_host((host, port)))
             .await
             .unwrap_or_else(|late| Err(late.into()))
-            .map_err(|error| Attempt::Failed(self.unreachable(&error.to_string())))
+            .map_err(|error| self.unreachable(&error.to_string(), "Check the name in the token"))?
+            .collect();
+        let family = addresses
+            .first()
+            .map_or(Family::V4, |first| Family::of(first.ip()));
+        let fix = format!(
+            "Check that corosync-qnetd is running, and {}",
+            firewall::open_port(family, port)
+        );
+        timeout(CONNECT_TIMEOUT, TcpStream::connect(&addresses[..]))
+            .await
+            .unwrap_or_else(|late| Err(late.into()))
+            .map_err(|error| self.unreachable(&error.to_string(), &fix).into())
     }
 
     /// Asks the server to start the enrolment.

@@ -10,14 +10,14 @@ use crate::shared::command_line::Deferred;
 use crate::shared::env::Env;
 use crate::shared::failure::Failure;
 use crate::shared::option_values::Existing;
-use libqdevice::certs::{CertifiedName, Side, random, shell_word};
+use libqdevice::base::shell_word;
+use libqdevice::certs::{CertifiedName, Side, random};
 use std::ffi::{OsStr, OsString};
-use std::fs;
-use std::io;
 use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus, Stdio};
+use std::{fs, io};
 use tempfile::TempDir;
 
 /// Options of `-Q`.

@@ -6,9 +6,8 @@ use crate::shared::env::Env;
 use crate::shared::failure::Failure;
 use crate::shared::inventory::newest;
 use crate::shared::option_values::cluster_name;
-use libqdevice::certs::{
-    CLUSTER_NICKNAME, CertError, KeyKind, Side, certified_names, fingerprint, shell_word,
-};
+use libqdevice::base::shell_word;
+use libqdevice::certs::{CLUSTER_NICKNAME, CertError, KeyKind, Side, certified_names, fingerprint};
 use std::ffi::OsString;
 
 /// Creates a new key and a request with the same cluster name.

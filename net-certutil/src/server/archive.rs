@@ -5,16 +5,15 @@
 use crate::server::database_dir::is_ours;
 use crate::shared::failure::Failure;
 use chrono::Utc;
-use libqdevice::base::{Fingerprint, check_version, text_version};
-use libqdevice::certs::{CertError, shell_word};
+use libqdevice::base::{Fingerprint, check_version, shell_word, text_version};
+use libqdevice::certs::CertError;
 use openssl::sha::sha256;
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
 use std::fs::File;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
-use std::thread;
+use std::{fmt, thread};
 use tool_common::problem::Problem;
 
 /// Contents of files by their path in the archive.

@@ -13,9 +13,10 @@ use crate::shared::failure::Failure;
 use crate::shared::files::{lock, names_in};
 use crate::shared::inventory::read_crls;
 use chrono::Utc;
+use libqdevice::base::shell_word;
 use libqdevice::certs::{
     AUTHORITY_FILE, CertError, Database, DenyList, Identity, LockedDir, MOVED_SUFFIX,
-    SERVER_NICKNAME, Side, shell_word,
+    SERVER_NICKNAME, Side,
 };
 use libqdevice::io::lock_file::{LockFile, lock_directory};
 use libqdevice::io::{durable, ipc_client};

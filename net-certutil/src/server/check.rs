@@ -9,10 +9,11 @@ use crate::shared::findings::Findings;
 use crate::shared::inventory::{Entry, from_files, names};
 use crate::shared::listing::renewal;
 use chrono::Utc;
+use libqdevice::base::shell_word;
 use libqdevice::certs::{
     AUTHORITY_FILE, AUTHORITY_NICKNAME, CertError, Database, DenyList, Filter, Identity, Role,
     SERVER_NAME, SERVER_NICKNAME, Side, certificate_der, enrol_command, issued_by, moved_database,
-    new_authority_command, parse_certificate, read_deny_list, renewal_command, shell_word,
+    new_authority_command, parse_certificate, read_deny_list, renewal_command,
 };
 use libqdevice::report::Code;
 use std::path::Path;

@@ -3,8 +3,8 @@
 use crate::server::operation::ServerOperation;
 use crate::shared::env::Env;
 use crate::shared::failure::Failure;
-use libqdevice::base::Protection;
-use libqdevice::certs::{Database, Side, shell_word};
+use libqdevice::base::{Protection, shell_word};
+use libqdevice::certs::{Database, Side};
 use libqdevice::ipc::QnetdJson;
 use libqdevice::report::ClusterList;
 use libqdevice::server::QnetdSettings;

@@ -11,9 +11,9 @@ use crate::shared::failure::Failure;
 use crate::shared::inventory::{Entry, Status, from_files, mark_revoked, newest, read_crls};
 use crate::shared::option_values::cluster_name;
 use chrono::Utc;
-use libqdevice::base::Fingerprint;
+use libqdevice::base::{Fingerprint, shell_word};
 use libqdevice::certs::{
-    Crls, DenyList, Filter, Identity, LockedDir, SERVER_NICKNAME, Side, read_deny_list, shell_word,
+    Crls, DenyList, Filter, Identity, LockedDir, SERVER_NICKNAME, Side, read_deny_list,
 };
 use std::collections::BTreeSet;
 use std::fmt;

@@ -8,9 +8,10 @@ use crate::shared::files::{Owner, lock, must_exist, read_as};
 use crate::shared::inventory::{Status, certificates, date, must_be_renewable, names, newest};
 use crate::shared::option_values::cluster_name;
 use chrono::{Days, Utc};
+use libqdevice::base::shell_word;
 use libqdevice::certs::{
     Access, CertError, CertifiedName, Database, Description, Filter, Identity, KeyKind, Profile,
-    SERVER_NICKNAME, Side, certified_names, generate_key, parse_certificate, shell_word,
+    SERVER_NICKNAME, Side, certified_names, generate_key, parse_certificate,
 };
 use openssl::x509::X509;
 use std::collections::BTreeSet;

@@ -12,8 +12,9 @@ use crate::shared::files::{Owner, lock, open_unlinked};
 use crate::shared::inventory::from_files;
 use crate::shared::other_files::other_file;
 use chrono::Utc;
+use libqdevice::base::shell_word;
 use libqdevice::certs::{
-    AUTHORITY_FILE, CertError, Database, FileOwner, Filter, LockedDir, certificate_der, shell_word,
+    AUTHORITY_FILE, CertError, Database, FileOwner, Filter, LockedDir, certificate_der,
 };
 use libqdevice::io::durable;
 use rustix::fs::OFlags;

@@ -6,10 +6,10 @@ use crate::shared::files::{lock, must_exist, read_as};
 use crate::shared::inventory::{self, Entry, Location, Status, date};
 use crate::shared::option_values::cluster_name;
 use chrono::{DateTime, Utc};
-use libqdevice::base::Fingerprint;
+use libqdevice::base::{Fingerprint, shell_word};
 use libqdevice::certs::{
     CertError, CertifiedName, Database, DenyList, FileOwner, Filter, LockedDir, Role, Side,
-    Staging, issued_by, parse_certificate, read_deny_list, shell_word, twin_fingerprint,
+    Staging, issued_by, parse_certificate, read_deny_list, twin_fingerprint,
     twin_fingerprint_below,
 };
 use libqdevice::ipc::QnetdJson;

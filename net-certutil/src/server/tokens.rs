@@ -9,9 +9,8 @@ use crate::shared::files::lock;
 use crate::shared::inventory::{date, of_cluster};
 use crate::shared::option_values::cluster_name;
 use chrono::Utc;
-use libqdevice::certs::{
-    CertError, CertifiedName, Database, JoinToken, LockedDir, OpenTokens, host_text, shell_word,
-};
+use libqdevice::base::{host_text, shell_word};
+use libqdevice::certs::{CertError, CertifiedName, Database, JoinToken, LockedDir, OpenTokens};
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 use std::time::Duration;

@@ -4,9 +4,10 @@ use crate::shared::findings::{Findings, capitalized};
 use crate::shared::inventory::{Entry, Location, Status, date};
 use crate::shared::listing::renewal;
 use chrono::Utc;
+use libqdevice::base::shell_word;
 use libqdevice::certs::{
     Access, AnchorSource, Anchors, Credential, Database, Description, Identity, Phase, Role, Side,
-    issued_by, shell_word, usage_fault,
+    issued_by, usage_fault,
 };
 use libqdevice::report::Code;
 use openssl::ssl::{SslContextBuilder, SslMethod};

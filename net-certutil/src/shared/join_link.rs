@@ -28,12 +28,8 @@ pub(crate) enum Welcome {
         proof: String,
         /// Cluster of the token.
         cluster: String,
-        /// Whether only a node that repeats its request gets a certificate. Earlier releases do not
-        /// send it.
-        #[serde(default)]
+        /// Whether only a node that repeats its request gets a certificate.
         is_used_up: bool,
-        /// Earlier releases do not send it.
-        #[serde(default)]
         terms: Terms,
     },
     /// The token cannot be used.

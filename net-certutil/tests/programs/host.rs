@@ -40,12 +40,7 @@ pub(crate) fn tool() -> &'static str {
 /// Formats the report of `doctor --json` as text, without the problems of a host on which no daemon
 /// is installed. The exit status is that of the remaining findings.
 pub(crate) fn about_certificates(doctor: &RunResult) -> RunResult {
-    const OF_HOST: [Code; 4] = [
-        Code::DaemonStopped,
-        Code::NotEnabled,
-        Code::Clock,
-        Code::Firewall,
-    ];
+    const OF_HOST: [Code; 3] = [Code::DaemonStopped, Code::NotEnabled, Code::Clock];
     let report: serde_json::Value = serde_json::from_str(&doctor.out).unwrap();
     let mut findings: Vec<Finding> = serde_json::from_value(report["findings"].clone()).unwrap();
     findings.retain(|finding| !OF_HOST.contains(&finding.code));

@@ -3,7 +3,6 @@
 
 use crate::host::{Host, OURS};
 use test_support::servers::ours;
-use test_support::skip;
 
 const IPV4: &str = "ip address add 10.9.0.1/24 dev one";
 const IPV6: &str = "ip address add fd00::1/64 dev one nodad";
@@ -96,59 +95,6 @@ fn avoids_a_temporary_ipv6_address() {
         );
         assert_token(&run(&host, &script), "[fd00::1]", None);
     }
-}
-
-#[test]
-fn warns_of_the_firewall_of_its_family() {
-    let Some(host) = server() else { return };
-    if skip::without(&["nft"]) {
-        return;
-    }
-    for (family, closed, open) in [
-        ("ip", "10.9.0.1", "[fd00::1]"),
-        ("ip6", "[fd00::1]", "10.9.0.1"),
-    ] {
-        let rules = format!(
-            "table {family} own {{ chain first {{ type filter hook input priority 0; policy drop; }}; }}"
-        );
-        for (address, warning) in [
-            (closed, Some("The firewall blocks port 5403")),
-            (open, None),
-        ] {
-            let script = format!("{IPV4}; {IPV6}; nft '{rules}'; token a --host {address}");
-            assert_token(&run(&host, &script), address, warning);
-        }
-    }
-}
-
-#[test]
-fn checks_each_family_that_nodes_may_use() {
-    let Some(host) = server() else { return };
-    if skip::without(&["nft", "ip6tables"]) {
-        return;
-    }
-    for command in ["tool doctor || true", "tool token a --host arbiter.invalid"] {
-        for (daemon, warns) in [("daemon", true), ("daemon -4", false)] {
-            let script = format!("{IPV4}; {IPV6}; ip6tables -P INPUT DROP; {daemon}; {command}");
-            let output = run(&host, &script);
-            assert_eq!(
-                output.contains("blocks port 5403 over IPv6"),
-                warns,
-                "{script}: {output}"
-            );
-        }
-    }
-}
-
-#[test]
-fn warns_of_rules_that_it_cannot_judge() {
-    let Some(host) = server() else { return };
-    if skip::without(&["iptables"]) {
-        return;
-    }
-    let rules = "iptables -P INPUT DROP; iptables -A INPUT -i docker0 -j ACCEPT";
-    let output = run(&host, &format!("{IPV4}; {rules}; token a"));
-    assert_token(&output, "10.9.0.1", Some("may be blocking port 5403"));
 }
 
 #[test]

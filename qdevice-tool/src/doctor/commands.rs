@@ -1,11 +1,8 @@
 use super::conf::Edit;
-use libqdevice::client::{
-    ClientConfig, HeuristicsMode, HeuristicsPlan, QdeviceSettings, split_command,
-};
+use libqdevice::client::{ClientConfig, HeuristicsPlan, QdeviceSettings, split_command};
 use libqdevice::corosync_conf::Remedy;
-use libqdevice::report::Code;
 use libqdevice::report::checks::Finding;
-use libqdevice::report::{CommandEnd, HeuristicsRun};
+use libqdevice::report::{Code, CommandEnd, HeuristicsMode, HeuristicsRun};
 use std::ffi::OsStr;
 use std::fs;
 use std::os::unix::ffi::OsStrExt as _;

@@ -2,7 +2,7 @@
 //! touches the machine.
 
 use super::situation::{Machine, Network, Situation};
-use super::{DAEMON, commands, proxmox, reach, routes};
+use super::{DAEMON, commands, reach, routes};
 use crate::reports;
 use crate::site::{
     Addresses, CONF, COROSYNC, Known, Pacemaker, Process, QDEVICE, SHARED_CONF, Site, Unknown,
@@ -253,9 +253,6 @@ fn test_files(situation: &Situation, socket: &Path) -> Vec<Finding> {
             crate::command_line::NAME,
             socket,
         ));
-        if situation.machine.is_proxmox {
-            findings.extend(proxmox::check_hooks(settings.event_hook.as_ref()));
-        }
     }
     findings.extend(doctor::check_option_files("/etc".as_ref(), DAEMON));
     findings

@@ -1,14 +1,11 @@
 use super::conf::Edit;
 use super::situation::Situation;
 use crate::site::{CONF, Conf, Corosync, SHARED_CONF, arbiters_of};
-use libqdevice::base::shell_word;
 use libqdevice::corosync_conf::CorosyncConf;
-use libqdevice::notify::hooks;
 use libqdevice::report::Code;
 use libqdevice::report::checks::Finding;
 use libqdevice::report::fix::{Step, by_hand};
 use libqdevice::report::phrases::set_arbiters;
-use std::path::Path;
 
 /// Finds the lines of `corosync.conf` that Proxmox cannot read.
 pub(super) fn check_lines(conf: &CorosyncConf) -> Option<Finding> {
@@ -83,35 +80,9 @@ pub(super) fn has_device_only_in_copy(situation: &Situation) -> bool {
         && situation.corosync().is_some_and(Corosync::has_device)
 }
 
-/// Finds hooks that `pvecm qdevice remove` would delete.
-pub(super) fn check_hooks(directory: &Path) -> Option<Finding> {
-    let lasting = hooks::lasting_directory(directory)?;
-    let mut found = hooks::installed(directory).hooks;
-    found.retain(|hook| hook.starts_with(directory));
-    let word = |path: &Path| shell_word(&path.to_string_lossy());
-    let found: Vec<String> = found.iter().map(|hook| word(hook)).collect();
-    if found.is_empty() {
-        return None;
-    }
-    let lasting = word(&lasting);
-    Some(Finding::warning(
-        Code::ProxmoxHooks,
-        format!(
-            "pvecm qdevice remove would delete the hooks in {}",
-            directory.display()
-        ),
-        by_hand(format!(
-            "run install -d -m 755 {lasting} && mv {} {lasting}",
-            found.join(" ")
-        )),
-    ))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::fs;
-    use test_support::script::apply;
 
     #[test]
     fn script_replaces_command_with_blanks() {
@@ -122,26 +93,5 @@ mod tests {
         };
         assert_eq!(found("/bin/ping -c 1 gateway"), Some(Code::ProxmoxSyntax));
         assert_eq!(found("/usr/local/bin/ping-gateway"), None);
-    }
-
-    #[test]
-    fn proposed_command_saves_hooks_from_pvecm() {
-        // Root must own the hooks.
-        if test_support::skip::without_root() {
-            return;
-        }
-        let dir = tempfile::tempdir().unwrap();
-        let root = dir.path().join("with blank");
-        let old = root.join("qdevice/hooks.d");
-        fs::create_dir_all(&old).unwrap();
-        test_support::script::install(&old.join("mail"), 0o755, "#!/bin/sh\n");
-        let finding = check_hooks(&old).unwrap();
-        assert_eq!(finding.code, Code::ProxmoxHooks);
-        apply(finding.remedy.as_deref());
-        let again = check_hooks(&old);
-        fs::remove_dir_all(root.join("qdevice")).unwrap();
-        let left = hooks::installed(&old).hooks;
-        assert_eq!(again, None);
-        assert_eq!(left, [root.join("qdevice-hooks.d/mail")]);
     }
 }

@@ -13,8 +13,10 @@ use libqdevice::report::{Code, Exclusion};
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpStream, UdpSocket};
 use std::time::Duration;
+use tool_common::address::Family;
 use tool_common::deadline::{ask, unlisted, within};
 use tool_common::doctor::of_certificate_check;
+use tool_common::firewall;
 
 /// Connects to the arbiters, and checks the certificates.
 ///
@@ -224,6 +226,8 @@ fn connect(addresses: &[SocketAddr]) -> Result<SocketAddr, Finding> {
             Err(error) => reasons.push(format!("{address}: {}", Plain(&error))),
         }
     }
+    // The caller has found a route to one of the addresses, so there is one.
+    let (family, port) = (Family::of(addresses[0].ip()), addresses[0].port());
     Err(Finding::error(
         Code::ServerUnreachable,
         format!("Cannot connect to the arbiter: {}", reasons.join("; ")),
@@ -232,9 +236,7 @@ fn connect(addresses: &[SocketAddr]) -> Result<SocketAddr, Finding> {
                 "systemctl start corosync-qnetd",
                 Place::On("the arbiter host".to_owned()),
             ),
-            Step::ByHand(
-                "open the port in its firewall (corosync-qnetd-tool doctor shows how)".to_owned(),
-            ),
+            Step::ByHand(firewall::open_port(family, port)),
         ]),
     ))
 }

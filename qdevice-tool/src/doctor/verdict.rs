@@ -25,9 +25,12 @@ use tool_common::doctor::is_unchecked;
 use tool_common::words;
 
 #[derive(Debug, Clone, Default, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub(crate) struct Verdict {
-    /// `None` if it is unknown, or without quorum.
+    /// Whether every single failure, and a reboot of this node, leaves exactly one half running
+    /// services without a reset. `None` if it is unknown, or without quorum.
     pub(crate) survives: Option<bool>,
+    /// The verdict in English. The wording may change.
     pub(crate) sentences: Vec<String>,
     /// Whether any one host may be rebooted now. `None` if that depends only on a late check.
     pub(crate) can_spare_host: Option<bool>,

@@ -6,8 +6,8 @@ use super::wish::{SetArbiters, Wish};
 use crate::reports;
 use crate::site::Votequorum;
 use anyhow::{Result, bail, ensure};
-use libqdevice::base::Vote;
-use libqdevice::certs::{host_text, parse_address};
+use libqdevice::base::{Vote, host_text};
+use libqdevice::certs::parse_address;
 use libqdevice::io::clock;
 use libqdevice::report::{BackingServer, DeviceReport, Heading};
 use libqdevice::wire::is_same_host;
@@ -91,7 +91,8 @@ fn hosts_and_port(arbiters: &[Address]) -> Result<(Vec<String>, Option<u16>)> {
 
 /// Output of `arbiters --json`.
 #[derive(Serialize)]
-struct Report {
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub(crate) struct Report {
     #[serde(flatten)]
     heading: Heading,
     arbiters: Vec<BackingServer>,

@@ -211,7 +211,7 @@ impl Harm {
 /// for all.
 fn keeps_vote_for_absent_node(node: Node<'_>) -> bool {
     let report = node.site.daemon.report();
-    report.is_some_and(|report| report.keeps_vote == Some(true))
+    report.is_some_and(|report| report.keeps_vote)
         && node.conf.text.is_set("quorum.wait_for_all")
         && !node.absent().is_empty()
 }

@@ -7,8 +7,8 @@ use libqdevice::io::durable;
 use libqdevice::io::stored_file::with_suffix;
 use std::fs::{self, OpenOptions};
 use std::io::{self, ErrorKind, Write as _};
-use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
+use tempfile::TempPath;
 
 /// Replaces a file, atomically if it is not a mount point, and keeps its owner and mode. Returns
 /// the path of a copy of `old`.
@@ -18,81 +18,58 @@ pub(super) fn replace(file: &Path, old: &[u8], new: &[u8]) -> io::Result<PathBuf
     // The file itself, not a link to it.
     let target = fs::canonicalize(file)?;
     let owner = FileOwner::of(&target).map_err(io::Error::other)?;
-    let kept = TempFile::copy(&target, owner, old)?;
-    let written = TempFile::write(with_suffix(&kept.0, ".new"), owner, new)?;
+    let kept = write_copy(&target, owner, old)?;
+    let written = write_new(&with_suffix(&kept, ".new"), owner, new)?;
     if read(&target)? != old {
         let changed = "another program has just changed it. Try again";
         return Err(io::Error::other(changed));
     }
-    match durable::rename(&written.0, &target) {
+    match durable::rename(&written, &target) {
         // The file itself is mounted, as in a container.
         Err(error) if error.kind() == ErrorKind::ResourceBusy => {
             if let Err(error) = overwrite(&target, new) {
                 if overwrite(&target, old).is_err() {
-                    kept.keep();
+                    kept.keep()?;
                 }
                 return Err(error);
             }
-            durable::sync_name(&kept.0)?;
+            durable::sync_name(&kept)?;
         }
         renamed => renamed?,
     }
-    Ok(kept.keep())
+    Ok(kept.keep()?)
 }
 
 /// Writes a copy of a file beside it, with the current time in its name. Returns the path of the
 /// copy.
 pub(super) fn keep_copy(file: &Path) -> io::Result<PathBuf> {
     let owner = FileOwner::of(file).map_err(io::Error::other)?;
-    Ok(TempFile::copy(file, owner, &read(file)?)?.keep())
+    Ok(write_copy(file, owner, &read(file)?)?.keep()?)
 }
 
-/// A file that is removed when it is dropped.
-#[derive(Debug)]
-struct TempFile(PathBuf);
-
-impl TempFile {
-    /// Writes a copy with the current time in its name.
-    fn copy(file: &Path, owner: FileOwner, bytes: &[u8]) -> io::Result<Self> {
-        let mut time = Utc::now();
-        loop {
-            let path = with_suffix(file, &time.format(".%Y%m%d%H%M%S").to_string());
-            match Self::write(path, owner, bytes) {
-                Err(error) if error.kind() == ErrorKind::AlreadyExists => {
-                    time += chrono::Duration::seconds(1);
-                }
-                written => return written,
+/// Writes a file with the name of `file` and the current time.
+fn write_copy(file: &Path, owner: FileOwner, bytes: &[u8]) -> io::Result<TempPath> {
+    let mut time = Utc::now();
+    loop {
+        let path = with_suffix(file, &time.format(".%Y%m%d%H%M%S").to_string());
+        match write_new(&path, owner, bytes) {
+            Err(error) if error.kind() == ErrorKind::AlreadyExists => {
+                time += chrono::Duration::seconds(1);
             }
+            written => return written,
         }
-    }
-
-    fn write(path: PathBuf, owner: FileOwner, bytes: &[u8]) -> io::Result<Self> {
-        let mut options = OpenOptions::new();
-        let mut file = options
-            .write(true)
-            .create_new(true)
-            .mode(0o600)
-            .open(&path)?;
-        let written = Self(path);
-        file.write_all(bytes)?;
-        owner.give(&file)?;
-        file.sync_all()?;
-        Ok(written)
-    }
-
-    /// Keeps the file. Returns its path.
-    fn keep(mut self) -> PathBuf {
-        std::mem::take(&mut self.0)
     }
 }
 
-impl Drop for TempFile {
-    fn drop(&mut self) {
-        if !self.0.as_os_str().is_empty() {
-            // After the replacement the new file has another name.
-            let _ = fs::remove_file(&self.0);
-        }
-    }
+fn write_new(path: &Path, owner: FileOwner, bytes: &[u8]) -> io::Result<TempPath> {
+    let mut file = tempfile::Builder::new()
+        .prefix(path.file_name().unwrap_or_default())
+        .rand_bytes(0)
+        .tempfile_in(path.parent().unwrap_or(path))?;
+    file.write_all(bytes)?;
+    owner.give(file.as_file())?;
+    file.as_file().sync_all()?;
+    Ok(file.into_temp_path())
 }
 
 /// Overwrites a file that cannot be replaced.
@@ -106,7 +83,7 @@ fn overwrite(path: &Path, bytes: &[u8]) -> io::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::os::unix::fs::{MetadataExt as _, symlink};
+    use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _, symlink};
 
     struct Dir(tempfile::TempDir);
 

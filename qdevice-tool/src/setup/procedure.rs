@@ -149,7 +149,7 @@ impl Procedure<'_> {
         }
         let is_removal = matches!(plan.goal, Goal::Removed | Goal::DaemonOff(_));
         if is_removal && plan.steps.contains(&Step::StopDaemon) && !self.change.is_dry_run() {
-            // The daemon then closes its alarms when it stops. An older one rejects the request,
+            // The daemon then closes its alarms when it stops. The C daemon rejects the request,
             // which must not prevent the removal.
             let _ = Source::at(&self.socket).text(&TextRequest::brief(Command::Forget));
         }

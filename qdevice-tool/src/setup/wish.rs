@@ -1,8 +1,7 @@
 //! The goal of a command, and the replies of the arbiters that it concerns.
 
 use corosync_net_certutil::{Enrolment, Terms};
-use libqdevice::base::{Algorithm, NodeId};
-use libqdevice::certs::host_text;
+use libqdevice::base::{Algorithm, NodeId, host_text};
 use libqdevice::client::ClientConfig;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;

@@ -214,7 +214,7 @@ impl<'a> Node<'a> {
     /// Whether the device of this node casts a vote that will not expire by itself.
     pub(crate) fn has_lasting_vote(self) -> bool {
         let is_lasting = self.site.daemon.report().is_none_or(|report| {
-            report.reaches_arbiters() || report.forced.is_some() || report.keeps_vote == Some(true)
+            report.reaches_arbiters() || report.forced.is_some() || report.keeps_vote
         });
         is_lasting && self.view().is_some_and(|view| view.has_vote(view.node))
     }

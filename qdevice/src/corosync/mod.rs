@@ -14,7 +14,8 @@ pub use library::Library;
 
 use ffi::{ConnectFault, LoadFault};
 use libqdevice::base::{NodeId, NodeList, Quorate, RingId};
-use libqdevice::client::{CmapSnapshot, RunningVotes, VoteFacts};
+use libqdevice::client::{CmapSnapshot, RunningVotes};
+use libqdevice::vote::VoteFacts;
 use std::collections::BTreeSet;
 use std::fmt;
 use std::future::Future;

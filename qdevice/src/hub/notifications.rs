@@ -100,7 +100,7 @@ impl<C: Corosync> Hub<'_, C> {
         self.on_config(&snapshot).await
     }
 
-    async fn vote_facts(&mut self, nodes: Vec<NodeId>) -> libqdevice::client::VoteFacts {
+    async fn vote_facts(&mut self, nodes: Vec<NodeId>) -> libqdevice::vote::VoteFacts {
         tokio::select! {
             biased;
             facts = self.corosync.vote_facts(nodes.clone()) => facts,

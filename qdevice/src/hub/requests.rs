@@ -5,14 +5,14 @@ use crate::corosync::Corosync;
 use crate::event_publisher::HubRequest;
 use crate::ipc::{self, Answer, State};
 use crate::service_manager::feed_watchdog;
-use libqdevice::client::{Event, HeuristicsMode, vote_text};
+use libqdevice::client::{Event, vote_text};
 use libqdevice::events::{NodeHealth, Source};
 use libqdevice::io::clock;
 use libqdevice::io::ipc_server::{Question, Then};
 use libqdevice::io::log::tell;
 use libqdevice::ipc::Reply;
 use libqdevice::notify::lines;
-use libqdevice::report::Health;
+use libqdevice::report::{Health, HeuristicsMode};
 use tokio::sync::mpsc;
 
 /// Connection to the tool that last requested a takeover or a forced vote. The connection is only

@@ -120,7 +120,7 @@ fn holders_in_split(cluster: &ClusterReport) -> String {
     // Until the arbiter has decided, nodes on both sides still hold the vote of their common ring.
     if holders
         .clone()
-        .any(|node| node.last_vote() != Some(Vote::Ack))
+        .any(|node| node.current_vote != Some(Vote::Ack))
     {
         return "the vote has not been decided yet".to_owned();
     }
@@ -418,7 +418,7 @@ mod tests {
         let text = found(|_, clusters| {
             heal(clusters);
             for node in &mut clusters[0].nodes {
-                node.quorate = Some(false);
+                node.quorate = false;
             }
         });
         assert!(text.contains("ERROR    No connected node of"), "{text}");

@@ -24,8 +24,8 @@ pub(crate) use daemon::DAEMON;
 pub(crate) use verdict::Verdict;
 
 use crate::installed::QNETD;
-use corosync_net_certutil::{Listener, ServerCertificates, check_moved};
-use daemon::{check_daemon, check_tls, listens_on_loopback};
+use corosync_net_certutil::{ServerCertificates, check_moved};
+use daemon::{check_daemon, check_tls};
 use libqdevice::base::TlsSupport;
 use libqdevice::ipc::QnetdJson;
 use libqdevice::report::checks::{Finding, Severity, worst};
@@ -33,19 +33,16 @@ use libqdevice::report::fix::by_hand;
 use libqdevice::report::{ClusterList, ClusterReport, Code, ServerReport};
 use libqdevice::server::QnetdSettings;
 use std::cmp::Reverse;
-use std::collections::BTreeSet;
 use std::fs;
 use std::net::IpAddr;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
-use tool_common::address::{self, Family, is_own_address};
+use tool_common::address::is_own_address;
 use tool_common::answer::{Failed, Source};
 use tool_common::cli::Format;
 use tool_common::deadline::{self, Question, ask};
 use tool_common::doctor::{self, DaemonOptions};
-use tool_common::firewall;
 use tool_common::program;
-use tool_common::supervisor::Supervisor;
 use tool_common::tool::Exit;
 
 /// Directories and port that the checks of the server use.
@@ -59,7 +56,6 @@ struct Places {
     hooks: PathBuf,
     /// Port to check if the daemon is not running.
     port: u16,
-    listener: Listener,
 }
 
 impl Places {
@@ -76,7 +72,6 @@ impl Places {
             hooks: settings.event_hook.into(),
             port: port.unwrap_or(5403),
             // Another check reports invalid options.
-            listener: Listener::of(&options).unwrap_or_default(),
         }
     }
 }
@@ -103,7 +98,7 @@ pub(crate) struct Diagnosis {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Checks {
     All,
-    /// Without the clock, the firewall and the certificates of the clusters. `status` does not show
+    /// Without the clock and the certificates of the clusters. `status` does not show
     /// their findings, and they are slow.
     OfStatus,
 }
@@ -198,7 +193,7 @@ fn examine(
         Checks::OfStatus => None,
     });
     let of_machine = match checks {
-        Checks::All => ask_machine(places, status, clusters),
+        Checks::All => vec![ask("the clock", || Vec::from_iter(check_clock()))],
         Checks::OfStatus => Vec::new(),
     };
     let of_files = ask_files(places, daemon, status, checks);
@@ -266,47 +261,6 @@ fn ask_files(
         doctor::check_hooks(&hooks, crate::command_line::NAME, &socket)
     }));
     questions
-}
-
-/// Starts the checks of the clock and the firewall.
-fn ask_machine(
-    places: &Places,
-    status: Option<&ServerReport>,
-    clusters: &[ClusterReport],
-) -> Vec<Question<Vec<Finding>>> {
-    let mut questions = vec![ask("the clock", || Vec::from_iter(check_clock()))];
-    // A forwarder may have any port, and a container cannot see the firewall of its host.
-    if !status.is_some_and(listens_on_loopback) && Supervisor::find() == Supervisor::Systemd {
-        let listen = status.and_then(|status| address::split(&status.listen));
-        let port = listen.map_or(places.port, |(_, port)| port);
-        let has_nodes = clusters
-            .iter()
-            .flat_map(|cluster| &cluster.nodes)
-            .any(|node| !verdict::is_local(node, is_own_address));
-        // An old connection passes a firewall that has been closed since.
-        let lacks_node = clusters.iter().any(|cluster| !cluster.missing().is_empty());
-        let mut families = families_in_use(clusters);
-        if families.is_empty() || !has_nodes || lacks_node {
-            families.extend(places.listener.families());
-        }
-        for family in families {
-            questions.push(ask("the firewall", move || {
-                Vec::from_iter(firewall::check(family, port, || has_nodes && !lacks_node))
-            }));
-        }
-    }
-    questions
-}
-
-/// Returns the versions of IP that the connected nodes use.
-fn families_in_use(clusters: &[ClusterReport]) -> BTreeSet<Family> {
-    clusters
-        .iter()
-        .flat_map(|cluster| &cluster.nodes)
-        .filter_map(|node| address::ip(&node.address))
-        .filter(|ip| address::is_remote(*ip))
-        .map(Family::of)
-        .collect()
 }
 
 /// Returns the user and group of a daemon that does not run. Without systemd, these are the owners

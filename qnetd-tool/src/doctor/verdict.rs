@@ -11,18 +11,14 @@ use tool_common::address;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Verdict {
-    /// Whether a connected node is quorate. `None` if the daemon is of a release that does not say
-    /// it.
-    pub(crate) quorate: Option<bool>,
+    /// Whether a connected node is quorate.
+    pub(crate) quorate: bool,
     /// Number of nodes that have the vote, and count it.
     pub(crate) holders: usize,
     /// The node that runs on the machine of this server.
     pub(crate) local_node: Option<NodeId>,
     /// Whether this server still gives its vote to a node after any one node has failed.
     pub(crate) keeps_vote: bool,
-    /// Estimate of the quorum after that failure. Only the JSON has it, for the scripts of earlier
-    /// releases.
-    pub(crate) survives_node_failure: bool,
 }
 
 impl Verdict {
@@ -32,30 +28,17 @@ impl Verdict {
         let holders = cluster
             .nodes
             .iter()
-            .filter(|node| cluster.has_vote(node) && !cluster.awaits_nodes);
-        let serving = holders.clone().filter(|node| node.quorate != Some(false));
-        let serving = serving.count();
-        let holders = holders.count();
+            .filter(|node| cluster.has_vote(node) && !cluster.awaits_nodes)
+            .count();
         // That node takes the vote of this server with it.
         let local_node = local_node(cluster, is_own);
         let for_vote = match cluster.algorithm {
             Algorithm::FfSplit => all.div_ceil(2),
             Algorithm::Lms | Algorithm::TwoNodeLms | Algorithm::Test => 1,
         };
-        let for_quorum = match (cluster.algorithm, local_node) {
-            (Algorithm::FfSplit | Algorithm::Lms | Algorithm::TwoNodeLms, None) => for_vote,
-            (Algorithm::FfSplit, Some(_)) => for_vote + 1,
-            (Algorithm::Lms | Algorithm::TwoNodeLms, Some(_)) | (Algorithm::Test, _) => all,
-        };
         Self {
-            quorate: cluster
-                .nodes
-                .iter()
-                .map(|node| node.quorate)
-                .max()
-                .flatten(),
+            quorate: cluster.nodes.iter().any(|node| node.quorate),
             keeps_vote: local_node.is_none() && holders > for_vote,
-            survives_node_failure: serving > for_quorum,
             holders,
             local_node,
         }
@@ -88,7 +71,7 @@ mod tests {
         cluster.nodes.truncate(nodes);
         for (index, node) in cluster.nodes.iter_mut().enumerate() {
             node.configured.truncate(nodes);
-            (node.may_cast, node.quorate) = (true, Some(true));
+            (node.may_cast, node.quorate) = (true, true);
             let host = if index < local {
                 "::ffff:127.0.1.1"
             } else {
@@ -101,17 +84,15 @@ mod tests {
 
     #[test]
     fn node_on_this_machine_fails_with_the_vote() {
-        for (algorithm, nodes, survives) in [
-            (Algorithm::FfSplit, 2, false),
-            (Algorithm::FfSplit, 3, false),
-            (Algorithm::FfSplit, 4, true),
-            (Algorithm::Lms, 4, false),
+        for (algorithm, nodes) in [
+            (Algorithm::FfSplit, 2),
+            (Algorithm::FfSplit, 4),
+            (Algorithm::Lms, 4),
         ] {
             assert!(verdict(algorithm, nodes, 0).keeps_vote);
             let shared = verdict(algorithm, nodes, 1);
             assert_eq!(shared.local_node, Some(NodeId(1)));
             assert!(!shared.keeps_vote);
-            assert_eq!(shared.survives_node_failure, survives);
         }
     }
 

@@ -74,7 +74,7 @@ fn of_node(cluster: &ClusterName, node: &NodeReport) -> Interface {
             ("Configured", configured.into()),
             ("Membership", numbers(&node.membership).into()),
             ("Heuristics", node.heuristics.latest.word().into()),
-            ("Quorate", (node.quorate == Some(true)).into()),
+            ("Quorate", node.quorate.into()),
             ("Vote", node.current_vote.map_or(NO_VOTE, Vote::word).into()),
         ],
         unsignalled: vec![

@@ -240,4 +240,10 @@ ssh_access() {
 
 finds() { on "$1" "$2" | grep -F -A 1 -- "$3"; }
 starts() { if [ "$1" = ufw ]; then echo 'ufw --force enable && ufw reload'; else echo 'systemctl restart firewalld'; fi; }
+# opens_firewall FIREWALL NETWORK COMMAND...: runs on the server what the command proposes.
+opens_firewall() {
+    local proposed
+    proposed=$("${@:3}" 2>&1 | sed -n "s#^ *$1: \(.*\)ADDRESS#\1$2#p")
+    check "server: ${proposed:-a command for $1}" on server "${proposed:-false}"
+}
 stops() { if [ "$1" = ufw ]; then echo 'ufw disable'; else echo 'systemctl stop firewalld'; fi; }

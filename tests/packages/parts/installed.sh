@@ -51,9 +51,6 @@ monitoring_files() {
         soon "and writes the metrics" inside grep -x "corosync_${part}_up 1" $textfiles/corosync-$part.prom
         check "$part is updated again" install_debs "$(ours $part)"
         check "the timer stays on" sh_inside "systemctl is-enabled $timer && systemctl is-active $timer"
-        check "the old paths have the same hook and plugin, and the old timer" sh_inside "cd /usr/share/doc/corosync-$part/examples &&
-            cmp hooks/mail /usr/share/corosync-$part/hooks/mail && cmp monitoring/check_corosync_qdevice $plugin &&
-            test -x $plugin && ls monitoring/corosync-metrics.service monitoring/corosync-metrics.timer"
     done
     soon "the node has the vote" is_connected
 }
@@ -125,7 +122,6 @@ example_options() {
         part=${example%% *} example=${example#* } file=/etc/default/corosync-$part
         sh_inside "sed -i 's/^#COROSYNC/COROSYNC/' $file; systemctl reset-failed; systemctl restart corosync-$part"
         check "the example for $part works once it is uncommented" runs_with "$part" "$example"
-        # As in the file of rc.7.
         sh_inside "echo 'COROSYNC_${part^^}_OPTIONS=\"\"' >>$file"
         check "the doctor names a line that overrides it" sh_inside "corosync-$part-tool doctor | grep 'Line 6 of $file overrides line 5 .*: $example'"
         sh_inside "cp /usr/share/corosync-qdevice/default/corosync-$part $file; systemctl restart corosync-$part"
@@ -271,16 +267,20 @@ HOOK
 
 # Hooks of a node, which run as an unprivileged user.
 node_hooks() {
-    sh_inside 'install -d -m 1777 /tmp/events; cat >/etc/corosync/qdevice/hooks.d/trial
-        chmod 755 /etc/corosync/qdevice/hooks.d/trial; systemctl restart corosync-qdevice' <<'HOOK'
+    local old=/etc/corosync/qdevice/hooks.d new=/etc/corosync/qdevice-hooks.d
+    sh_inside "install -d -m 1777 /tmp/events; install -D /dev/stdin $old/trial; cp $old/trial $old/twice
+        install /bin/true $new/twice; ln -sr /bin/true $old/link" <<'HOOK'
 #!/bin/sh
 echo "$COROSYNC_EVENT $(id -un)" >>/tmp/events/node
 HOOK
-    soon "hooks of the node run as nobody and write to /tmp" sh_inside 'grep "server-connected nobody" /tmp/events/node'
-    sh_inside 'cd /etc/corosync; mv qdevice/hooks.d/trial qdevice-hooks.d/; rmdir qdevice/hooks.d; rm /tmp/events/node
-        systemctl restart corosync-qdevice'
-    soon "and from the directory that pvecm does not delete" sh_inside 'grep "server-connected nobody" /tmp/events/node'
-    inside rm /etc/corosync/qdevice-hooks.d/trial
+    check "the package is updated" install_debs "$(ours qdevice)"
+    soon "a hook from the old directory runs as nobody, and writes to /tmp" \
+        sh_inside 'grep "server-connected nobody" /tmp/events/node'
+    check "its old path, a relative link and a namesake still work" sh_inside \
+        "test -x $old/trial && $new/link && cmp /bin/true $new/twice && test -e $new/twice.old"
+    sh_inside "rm -r $old /tmp/events/node; systemctl restart corosync-qdevice"
+    soon "it survives what pvecm deletes" sh_inside 'grep "server-connected nobody" /tmp/events/node'
+    sh_inside "rm $new/*"
 }
 
 # configure_heuristics COMMAND: one command, asked now and then.

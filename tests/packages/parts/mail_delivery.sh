@@ -46,7 +46,7 @@ absent_mail_server() {
     mail_server server start
     mail_server node1 start
     announces "the mail servers return after two minutes" 'ok|degraded ok|' 'degraded ok|degraded ok|'
-    check "the arbiter's all-clear includes the missed alarm" on server 'grep -r " ago: node2 stopped responding" /var/mail'
+    check "the arbiter's all-clear includes the missed alarm" mailbox_has server ' ago: node2 stopped responding'
 }
 
 restart_without_mail_server() {
@@ -105,7 +105,7 @@ sends_through_relay() { # MACHINE TOOL
 
 # relayed PATTERN: whether a mail of a node has reached the relay of strict_relay with such a line
 # of JSON.
-relayed() { grep -h '^{.*"source":"qdevice"' "$SB_DIR"/node3/upper/var/mail/* | grep "$1"; }
+relayed() { mailbox_has node3 '^{.*"source":"qdevice"' | grep "$1"; }
 
 # node1 starts alone, as one of four nodes with names of 30 letters.
 long_names() {
@@ -118,7 +118,7 @@ long_names() {
         step node1 "sed -i '/^nodelist/a node {\\nname: $name$id\\nnodeid: $id\\nring0_addr: 10.0.0.1$id\\n}' $conf"
     done
     step node1 'systemctl start corosync corosync-qdevice'
-    tries=320 soon "the relay gets an alarm whose JSON had to be shortened" relayed '"new":"inquorate".*\.\.\."}$'
+    tries=320 soon "the relay gets an alarm with a long line of JSON" relayed '"new":"inquorate".*}$'
     step server 'systemctl start corosync-qnetd'
     step node1 "systemctl stop corosync; cp /root/two-nodes $conf; systemctl start corosync corosync-qdevice"
     step node2 'systemctl start corosync corosync-qdevice'

@@ -13,7 +13,7 @@ use std::thread;
 pub(crate) fn names(program: &Path) -> Result<Names> {
     let schema = Schema::read()?;
     let mut list = first(&schema, "qnetd-list")?;
-    list["clusters"] = schema.samples("cluster")?.into();
+    list["clusters"] = schema.samples("ClusterReport")?.into();
     let server = [("status", first(&schema, "qnetd-status")?), ("list", list)];
     let mut names = printed(program, "qnetd-tool", server.into())?;
     for status in schema.samples("qdevice-status")?.into_iter().take(STATES) {

@@ -1,10 +1,8 @@
 //! Reports with every field and word that docs/json-schema.json describes.
 
 use anyhow::{Context, Result};
-use libqdevice::base::VoteReason;
 use serde_json::{Map, Value, json};
 use test_support::bus::top;
-use test_support::schema::is_written;
 
 /// Text of fields that may contain any text.
 pub(crate) const TEXT: &str = "text";
@@ -15,11 +13,7 @@ pub(crate) struct Schema(Value);
 impl Schema {
     pub(crate) fn read() -> Result<Self> {
         let text = std::fs::read_to_string(top("docs/json-schema.json"))?;
-        let mut schema: Value = serde_json::from_str(&text)?;
-        // The schema allows any reason. docs/reference/dbus.md lists the words.
-        let reasons = VoteReason::TABLE.iter().map(|(word, _)| *word);
-        schema["$defs"]["vote_reason"]["enum"] = reasons.collect();
-        Ok(Self(schema))
+        Ok(Self(serde_json::from_str(&text)?))
     }
 
     /// Returns reports that together have every alternative of each field. The first has every
@@ -50,7 +44,7 @@ impl Schema {
             .as_object()
             .into_iter()
             .flatten()
-            .map(|(name, field)| self.count(field) * if is_written(rule, name) { 1 } else { 2 })
+            .map(|(name, field)| self.count(field) * if is_required(rule, name) { 1 } else { 2 })
             .max()
             .unwrap_or(1);
         let types = rule["type"].as_array().map_or(1, Vec::len);
@@ -92,7 +86,7 @@ impl Schema {
     fn object(&self, rule: &Value, turn: usize) -> Value {
         let mut object = Map::new();
         for (name, field) in rule["properties"].as_object().into_iter().flatten() {
-            if is_written(rule, name) {
+            if is_required(rule, name) {
                 object.insert(name.clone(), self.sample(field, turn));
             } else if turn % 2 == 0 {
                 object.insert(name.clone(), self.sample(field, turn / 2));
@@ -132,4 +126,9 @@ fn choices(rule: &Value) -> Vec<&Value> {
     }
     choices.sort_by_key(|choice| choice["type"] == "null");
     choices
+}
+
+fn is_required(rule: &Value, name: &str) -> bool {
+    let mut required = rule["required"].as_array().into_iter().flatten();
+    required.any(|required| required == name)
 }

@@ -8,7 +8,7 @@
 use e2e::stage::{Programs, Signal, Testbed};
 use libqdevice::base::Millis;
 use libqdevice::io::clock;
-use libqdevice::report::judge;
+use libqdevice::report::{DeviceReport, judge};
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::io::{BufRead as _, BufReader, Write as _};
@@ -156,7 +156,7 @@ fn tools_understand_older_daemons() {
                 serve(&socket, replies.clone());
                 let shown = run_tool(Path::new(TODAY), tool, &socket);
                 if tool == NODE {
-                    health_is_added(&replies["json status"], &shown);
+                    assert_same_health(&replies["json status"], &shown);
                 }
             }
         }
@@ -164,26 +164,12 @@ fn tools_understand_older_daemons() {
     assert!(count >= 6, "only {count} daemons are recorded");
 }
 
-/// The check for Nagios needs the health, which older daemons do not send.
-fn health_is_added(sent: &str, shown: &Replies) {
-    let status: Value = serde_json::from_str(&shown["-s --json"]).unwrap();
-    let health = &status["health"];
-    assert_eq!(
-        health["state"] == "healthy",
-        status["membership"][1] == 2,
-        "{status}"
-    );
-    // The JSON keeps the wording of a daemon that sends its health. `explain` always has today's
-    // wording.
-    let today = judge(&serde_json::from_str(sent).unwrap(), None)
-        .finding
-        .text;
-    let sent: Value = serde_json::from_str(sent).unwrap();
-    assert_eq!(
-        health["text"],
-        sent["health"]["text"].as_str().unwrap_or(&today)
-    );
-    assert!(shown["explain"].starts_with(&today));
+/// Checks that today's tool finds the problem that the daemon has reported.
+fn assert_same_health(sent: &str, shown: &Replies) {
+    let report: DeviceReport = serde_json::from_str(sent).unwrap();
+    let today = judge(&report, None);
+    assert_eq!(Some(today.state), report.health.map(|health| health.state));
+    assert!(shown["explain"].starts_with(&today.finding.text));
 }
 
 /// Leads a cluster through states in which the reports differ. Calls `look` with the name of the

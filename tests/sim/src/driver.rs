@@ -2,8 +2,8 @@
 //! machine.
 
 use libqdevice::base::{NodeId, NodeInfo, NodeList, NodeState, Quorate};
-use libqdevice::client::{CastFault, Corosync, NodeVotes, RunningVotes, StartFacts, VoteFacts};
-use libqdevice::vote::WaitForAll;
+use libqdevice::client::{CastFault, Corosync, RunningVotes, StartFacts};
+use libqdevice::vote::{NodeVotes, VoteFacts, WaitForAll};
 use std::collections::BTreeSet;
 use votequorum::{Info, Notification, Refusal, Votequorum};
 

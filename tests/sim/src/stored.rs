@@ -8,7 +8,8 @@ use crate::node::{DeviceInput, Node};
 use crate::plan::{Fault, FaultKind, Plan};
 use crate::rng::Rng;
 use crate::world::{Event, World};
-use libqdevice::client::{ConfigFault, Corosync, StoredAgreement, VoteFacts};
+use libqdevice::client::{ConfigFault, Corosync, StoredAgreement};
+use libqdevice::vote::VoteFacts;
 
 /// Time within which the vote must count once the nodes are together, in milliseconds.
 pub(crate) const SETTLING_TIME: u64 = 30_000;

@@ -82,15 +82,10 @@ fn validate(_: Schema, _: &str, _: &Value) -> Result<(), String> {
     Err("test-support is built without its feature validator".to_owned())
 }
 
-/// Makes a rule and all below it reject what they do not name, and require what today's programs
-/// write.
+/// Makes a rule and all below it reject what they do not name.
 fn tighten(rule: &mut Value) {
-    if let Some(fields) = rule["properties"].as_object() {
-        let written = fields.keys().filter(|name| is_written(rule, name));
-        rule["required"] = written.cloned().collect();
-        if rule.get("additionalProperties").is_none() {
-            rule["additionalProperties"] = json!(false);
-        }
+    if rule.get("properties").is_some() && rule.get("additionalProperties").is_none() {
+        rule["additionalProperties"] = json!(false);
     }
     for (keyword, below) in rule.as_object_mut().into_iter().flatten() {
         match (keyword.as_str(), below) {
@@ -115,20 +110,6 @@ fn tighten(rule: &mut Value) {
             _ => {}
         }
     }
-}
-
-fn is_required(rule: &Value, name: &str) -> bool {
-    let mut required = rule["required"].as_array().into_iter().flatten();
-    required.any(|required| required == name)
-}
-
-/// Returns whether reports of today's programs always have this field.
-///
-/// The schema does not require fields that older daemons do not send. It has a comment there
-/// instead.
-#[must_use]
-pub fn is_written(rule: &Value, name: &str) -> bool {
-    is_required(rule, name) || rule["properties"][name].get("$comment").is_some()
 }
 
 #[cfg(test)]
@@ -179,11 +160,6 @@ mod tests {
         assert!(Schema::strict().check(&heuristics).is_err());
         // Later versions have more reasons.
         assert_eq!(Schema::strict().check(&event("later")), Ok(()));
-        let older = json!({"schema": 1, "report": "qnetd-history", "version": "x", "at_ms": 1, "cluster": "K",
-            "connected": true, "decisions": []});
-        assert_eq!(Schema::published().check(&older), Ok(()));
-        let missing = Schema::strict().check(&older).unwrap_err();
-        assert!(missing.contains("'failures'"), "{missing}");
         let published = include_str!("../../../docs/json-schema.json");
         assert!(!published.contains("\"additionalProperties\": false"));
     }

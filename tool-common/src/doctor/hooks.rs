@@ -19,7 +19,7 @@ use std::path::Path;
 /// Lists the hooks in a directory that run, and those that do not. `tool` is the name of the
 /// daemon's tool.
 pub fn check_hooks(directory: &Path, tool: &str, socket: &Path) -> Vec<Finding> {
-    // Both daemons take the same request. A stopped or older one says nothing about its hooks.
+    // Both daemons take the same request. A stopped one or the C version says nothing about its hooks.
     let ask = || Source::at(socket).read(&QdeviceJson::Hooks.line()).ok();
     describe_hooks(directory, tool, ask)
 }
@@ -34,9 +34,7 @@ pub fn test_hooks(context: &Context) -> Exit {
     let tool = context.tool.name;
     let mut findings = describe_hooks(directory, tool, || Some(report.clone()));
     if report.hooks.is_empty() {
-        let lasting = hooks::lasting_directory(directory);
-        let shown = lasting.as_deref().unwrap_or(directory).display();
-        let remedy = format!("put an executable file into {shown}");
+        let remedy = format!("put an executable file into {}", directory.display());
         findings.push(Finding::error(
             Code::HookFailed,
             "No hook has run",

@@ -40,6 +40,7 @@ const PROGRESS: &str = "Checking...";
 
 /// Output of `doctor --json`.
 #[derive(Debug, Clone, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Report {
     #[serde(flatten)]
     heading: Heading,

@@ -5,7 +5,7 @@
 
 mod listen;
 mod page;
-mod samples;
+pub(crate) mod samples;
 
 pub use page::{Family, Page, Seconds};
 

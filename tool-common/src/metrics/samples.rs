@@ -7,13 +7,15 @@ use std::collections::BTreeMap;
 
 /// Output of `metrics --json`.
 #[derive(Debug, Serialize)]
-pub(super) struct Report {
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub(crate) struct Report {
     #[serde(flatten)]
     heading: Heading,
     samples: Vec<Sample>,
 }
 
 #[derive(Debug, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 struct Sample {
     name: String,
     labels: BTreeMap<String, String>,

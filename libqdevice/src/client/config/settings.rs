@@ -96,7 +96,7 @@ settings! {
         dbus: bool = true;
         /// Program, or directory of programs, to run for every event. An empty value disables
         /// hooks. Not available in the C version.
-        event_hook: String = "/etc/corosync/qdevice/hooks.d".into();
+        event_hook: String = "/etc/corosync/qdevice-hooks.d".into();
         /// User that hooks run as. Not available in the C version.
         event_hook_user: String = "nobody".into();
         /// Time limit for a hook, in milliseconds. Not available in the C version.
@@ -187,7 +187,7 @@ mod tests {
                 "net_test_algorithm_enabled=off",
                 "master_wins=model",
                 "dbus=on",
-                "event_hook=/etc/corosync/qdevice/hooks.d",
+                "event_hook=/etc/corosync/qdevice-hooks.d",
                 "event_hook_user=nobody",
                 "event_hook_timeout=10000",
             ]

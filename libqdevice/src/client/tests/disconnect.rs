@@ -3,10 +3,10 @@ use crate::client::tests::harness::{
     Bench, RING, config, config_with_heuristics, init_reply, vote_info,
 };
 use crate::client::{
-    Action, ClientConfig, ConfigFault, Corosync, Event, HeuristicsMode, Link, LinkFault, Notice,
-    Reason, StartFacts, VoteFacts,
+    Action, ClientConfig, ConfigFault, Corosync, Event, Link, LinkFault, Notice, Reason, StartFacts,
 };
-use crate::vote::{Strategy, WaitForAll};
+use crate::report::HeuristicsMode;
+use crate::vote::{Strategy, VoteFacts, WaitForAll};
 use crate::wire::{InitReply, LeaseUpdate, Message, Options, ServerError};
 
 /// Returns the reconnect delay that follows from this seed, in milliseconds.

@@ -6,9 +6,9 @@ use crate::client::tests::harness::{
     Bench, OTHER_RING, RING, config, confirmation, init_reply, preinit_reply, running_votes,
     vote_info,
 };
-use crate::client::{Action, Corosync, Event, Link, RunningVotes, VoteFacts};
+use crate::client::{Action, Corosync, Event, Link, RunningVotes};
 use crate::report::NoForce;
-use crate::vote::WaitForAll;
+use crate::vote::{VoteFacts, WaitForAll};
 use crate::wire::Message;
 
 /// Time for which a C node may keep its vote.

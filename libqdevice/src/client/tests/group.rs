@@ -261,7 +261,7 @@ fn report_has_announcements_of_members_only() {
         let report = report_of(&node.servers);
         (
             report.storage.map(|storage| storage.failing),
-            report.reaching.unwrap(),
+            report.reaching,
         )
     };
     let (both, two) = (&[1, 2], vec![NodeId(2)]);

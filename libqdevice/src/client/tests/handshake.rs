@@ -5,9 +5,8 @@ use crate::base::{
 use crate::client::tests::harness::{
     Bench, RING, config, config_with_heuristics, init_reply, init_reply_without, preinit_reply,
 };
-use crate::client::{
-    Action, ClientConfig, Corosync, HeuristicsMode, Link, LinkFault, Next, Notice, Reason,
-};
+use crate::client::{Action, ClientConfig, Corosync, Link, LinkFault, Next, Notice, Reason};
+use crate::report::HeuristicsMode;
 use crate::wire::{
     Init, InitReply, Message, MsgType, NodeListKind, NodeListReport, OptType, Options, Plain,
     PreInit, PreInitReply,

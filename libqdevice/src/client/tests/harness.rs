@@ -8,11 +8,11 @@ use crate::client::config::tests::cmap;
 use crate::client::guard::{Grant, Lease};
 use crate::client::link::ServerLink;
 use crate::client::{
-    Action, ClientConfig, ClusterConfig, CmapValue, Corosync, Event, HeuristicsMode, Link,
-    LinkFault, Node, Notice, PollTimeouts, QdeviceSettings, Reason, RunningVotes, StartFacts,
-    StartKeys, StoredAgreement, device_report,
+    Action, ClientConfig, ClusterConfig, CmapValue, Corosync, Event, Link, LinkFault, Node, Notice,
+    PollTimeouts, QdeviceSettings, Reason, RunningVotes, StartFacts, StartKeys, StoredAgreement,
+    device_report,
 };
-use crate::report::{ConnectionState, DeviceReport, Heading, Moment};
+use crate::report::{ConnectionState, DeviceReport, Heading, HeuristicsMode, Moment};
 use crate::vote::WaitForAll;
 use crate::wire::{
     Announcement, Arbiter, Echo, InitReply, Message, NodeListKind, NodeListReply, OptType, Plain,

@@ -1,8 +1,10 @@
 use crate::base::{Millis, Quorate, Vote};
-use crate::client::HeuristicsMode;
-use crate::client::tests::harness::config_with_heuristics;
-use crate::client::tests::harness::{Bench, OTHER_RING, RING, config, init_reply, vote_info};
-use crate::client::{ClientConfig, Corosync, Notice, VoteFacts};
+use crate::client::tests::harness::{
+    Bench, OTHER_RING, RING, config, config_with_heuristics, init_reply, vote_info,
+};
+use crate::client::{ClientConfig, Corosync, Notice};
+use crate::report::HeuristicsMode;
+use crate::vote::VoteFacts;
 use crate::wire::{Message, Options, ReplyErrorCode, ServerError};
 
 const SHORT: Millis = Millis(2_000);

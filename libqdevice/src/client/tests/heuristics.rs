@@ -3,10 +3,9 @@ use crate::client::tests::harness::{
     Bench, OTHER_RING, RING, cluster_config, config, config_with_heuristics, init_reply,
     init_reply_without, preinit_reply, vote_info,
 };
-use crate::client::{
-    Action, ClusterConfig, Corosync, Event, HeuristicsMode, Link, LinkFault, Notice, Reason,
-    VoteFacts,
-};
+use crate::client::{Action, ClusterConfig, Corosync, Event, Link, LinkFault, Notice, Reason};
+use crate::report::HeuristicsMode;
+use crate::vote::VoteFacts;
 use crate::wire::{HeuristicsReport, Message, NodeListKind, OptType};
 
 /// Returns the number and time limit of the run started since the last call.

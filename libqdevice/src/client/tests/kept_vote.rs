@@ -1,13 +1,12 @@
 //! Tests of a vote that the node keeps after it has lost its connection.
 
 use crate::base::{Heuristics, Millis, Quorate, TlsSupport, Vote};
-use crate::client::tests::harness::confirmation;
 use crate::client::tests::harness::{
-    Bench, OTHER_RING, RING, config, config_with_heuristics, init_reply, list_reply, preinit_reply,
-    vote_info,
+    Bench, OTHER_RING, RING, config, config_with_heuristics, confirmation, init_reply, list_reply,
+    preinit_reply, vote_info,
 };
-use crate::client::{Action, Event, HeuristicsMode, Link, LinkFault, Notice, StartFacts};
-use crate::report::{HealthState, judge};
+use crate::client::{Action, Event, Link, LinkFault, Notice, StartFacts};
+use crate::report::{HealthState, HeuristicsMode, judge};
 use crate::vote::WaitForAll;
 use crate::wire::{InitReply, LeaseUpdate, Message, NodeListKind, OptType, VoteReply};
 

@@ -3,10 +3,8 @@ use crate::client::tests::harness::{
     Bench, OTHER_RING, RING, cluster_config, config, init_reply, list_reply, preinit_reply,
     quorum_nodes, vote_info,
 };
-use crate::client::{
-    Action, ClusterConfig, ConfigFault, Corosync, Event, Link, NodeVotes, Reason, VoteFacts,
-};
-use crate::vote::WaitForAll;
+use crate::client::{Action, ClusterConfig, ConfigFault, Corosync, Event, Link, Reason};
+use crate::vote::{NodeVotes, VoteFacts, WaitForAll};
 use crate::wire::{Message, MsgType, NodeListKind, NodeListReport};
 
 fn reloaded(nodes: &[u32], facts: VoteFacts) -> Corosync {

@@ -31,7 +31,8 @@ mod spelling;
 
 use crate::base::NodeId;
 use crate::client::tests::harness::config;
-use crate::client::{ClientConfig, Node, NodeVotes, StartFacts, VoteFacts};
+use crate::client::{ClientConfig, Node, StartFacts};
+use crate::vote::{NodeVotes, VoteFacts};
 
 #[test]
 fn rejects_votes_unsuitable_for_algorithm() {

@@ -4,9 +4,8 @@ use crate::base::{Heuristics, NodeList, Quorate, RingId, Time, TlsSupport, Vote}
 use crate::client::tests::harness::{
     OTHER_RING, RING, config, config_with_heuristics, init_reply, quorum_nodes,
 };
-use crate::client::{
-    Action, CastFault, Corosync, Event, HeuristicsMode, Link, LinkFault, Node, StartFacts,
-};
+use crate::client::{Action, CastFault, Corosync, Event, Link, LinkFault, Node, StartFacts};
+use crate::report::HeuristicsMode;
 use crate::wire::{
     Echo, InitReply, Malformed, Message, NodeListKind, NodeListReply, PreInitReply, SendFault,
     ServerError, VoteReply,

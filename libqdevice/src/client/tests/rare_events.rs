@@ -10,9 +10,9 @@ use crate::base::{
 };
 use crate::client::{
     Action, ClientConfig, ClusterConfig, Corosync, Event, Link, LinkFault, Node, Notice,
-    StartFacts, VoteFacts, servers_text,
+    StartFacts, servers_text,
 };
-use crate::vote::{Strategy, WaitForAll};
+use crate::vote::{Strategy, VoteFacts, WaitForAll};
 use crate::wire::{InitReply, Message, NodeListKind, OptType};
 use std::collections::BTreeMap;
 

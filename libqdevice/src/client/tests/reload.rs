@@ -3,10 +3,10 @@ use crate::client::tests::harness::{
     Bench, OTHER_RING, RING, cluster_config, config, list_reply, vote_info,
 };
 use crate::client::{
-    Action, ClientConfig, ClusterConfig, ConfigFault, Corosync, NodeVotes, Notice, PollTimeouts,
-    Reason, StartKeys, VoteFacts,
+    Action, ClientConfig, ClusterConfig, ConfigFault, Corosync, Notice, PollTimeouts, Reason,
+    StartKeys,
 };
-use crate::vote::Strategy;
+use crate::vote::{NodeVotes, Strategy, VoteFacts};
 use crate::wire::{Message, NodeListKind};
 
 const MODEL: &str = "quorum.device.model";

@@ -4,12 +4,10 @@ use crate::base::{Algorithm, Millis, NodeId, NodeList, Quorate, RingId, Vote};
 use crate::client::tests::harness::{
     Bench, OTHER_RING, RING, cluster_config, config, init_reply, running_votes, vote_info,
 };
-use crate::client::{
-    ClientConfig, ClusterConfig, Corosync, Link, LinkFault, RunningVotes, VoteFacts,
-};
+use crate::client::{ClientConfig, ClusterConfig, Corosync, Link, LinkFault, RunningVotes};
 use crate::report::fix::Fix;
 use crate::report::{HealthState, judge};
-use crate::vote::{Strategy, WaitForAll};
+use crate::vote::{Strategy, VoteFacts, WaitForAll};
 use crate::wire::{LeaseUpdate, Message, NodeListKind, OptType};
 
 #[test]
@@ -207,9 +205,9 @@ fn proof_begins_without_another_event() {
     bench.receive(vote_info(2, Vote::Ack, OTHER_RING));
     bench.quorum(Quorate::Yes);
     bench.wait_with_server(37_331);
-    assert_eq!(bench.report().keeps_vote, Some(false));
+    assert!(!bench.report().keeps_vote);
     bench.wait_with_server(1);
-    assert_eq!(bench.report().keeps_vote, Some(true));
+    assert!(bench.report().keeps_vote);
 }
 
 #[test]

@@ -2,7 +2,8 @@ use crate::base::{Heuristics, NodeList, Quorate, Vote};
 use crate::client::tests::harness::{
     Bench, OTHER_RING, RING, config, config_with_heuristics, init_reply, list_reply, vote_info,
 };
-use crate::client::{Action, CastFault, Corosync, Event, HeuristicsMode, Link, Reason};
+use crate::client::{Action, CastFault, Corosync, Event, Link, Reason};
+use crate::report::HeuristicsMode;
 use crate::wire::{
     Echo, HeuristicsReply, Malformed, Message, NodeListKind, NodeListReply, Options, Plain, Relay,
     SendFault, ServerError, VoteReply,

@@ -276,7 +276,7 @@ impl Wording for ClusterView<'_> {
             return "Without the vote of an arbiter, services stop unless a majority of the nodes can still reach each other"
                 .to_owned();
         };
-        let quorate = self.nodes().filter(|node| node.quorate != Some(false));
+        let quorate = self.nodes().filter(|node| node.quorate);
         let quorate: Vec<_> = quorate.map(|node| node.id).collect();
         let names = self.names();
         let missing = report.missing();

@@ -49,9 +49,8 @@ pub(super) struct Announcement {
 pub(super) struct StoredProblems {
     level: HealthLevel,
     problems: Vec<(Problem, Course)>,
-    /// Problems that 4.0.0-rc.7 does not know. In the list above, they would make it reject the
-    /// whole file after a rollback.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    /// Further open problems, in the files of 4.0.0-rc.8 to rc.10.
+    #[serde(default, skip_serializing)]
     newer_problems: Vec<(Problem, Course)>,
     /// The open problems that a clean stop has caused.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -108,11 +107,7 @@ impl Tracker {
             let Some(course) = entry.announced() else {
                 continue;
             };
-            if matches!(problem, Problem::ClientRejected | Problem::ClusterStopped) {
-                stored.newer_problems.push((problem.clone(), course));
-            } else {
-                stored.problems.push((problem.clone(), course));
-            }
+            stored.problems.push((problem.clone(), course));
             if entry.is_planned() {
                 stored.planned.push(problem.clone());
             }

@@ -2,7 +2,6 @@
 
 use crate::events::Record;
 use crate::events::health::Course;
-use crate::events::record::MAX_MAIL_LINE;
 use crate::report::phrases::prefix;
 use crate::report::{HealthLevel, Problem};
 use serde::{Deserialize, Serialize};
@@ -27,7 +26,7 @@ pub(super) struct Message {
     /// `None` in a [brief](Self::brief) message.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) text: Option<String>,
-    /// Also `None` if the JSON does not fit into a line.
+    /// Also `None` if the JSON is longer than [`MAX_JSON`].
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) json: Option<String>,
 }
@@ -35,7 +34,7 @@ pub(super) struct Message {
 impl Message {
     pub(super) fn new(at: u64, record: &Record) -> Self {
         let event = &record.event;
-        let json = record.json_for_mail();
+        let json = record.json();
         Self {
             at,
             summary: event
@@ -60,7 +59,7 @@ impl Message {
                 .as_ref()
                 .map_or_else(Vec::new, |alarm| alarm.failures.clone()),
             text: Some(prefix(&event.to_string(), 2_500).to_owned()),
-            json: (json.len() <= MAX_MAIL_LINE).then_some(json),
+            json: (json.len() <= MAX_JSON).then_some(json),
         }
     }
 
@@ -95,3 +94,7 @@ pub(super) fn in_words(duration: u64) -> String {
 pub(super) fn short(text: &str) -> String {
     prefix(text, 256).to_owned()
 }
+
+/// Longest JSON of an event in a mail, in bytes. The hook gets that of all its events in one
+/// environment variable, which Linux limits to 128 KiB.
+const MAX_JSON: usize = 6_000;

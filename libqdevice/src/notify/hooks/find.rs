@@ -52,15 +52,7 @@ impl fmt::Display for Refusal {
 /// could run commands with the rights of a hook.
 pub(super) fn hooks(path: &Path, owner: u32) -> Found {
     let mut found = Found::default();
-    if let Some(lasting) = lasting_directory(path) {
-        found.search(&lasting, owner);
-    }
     found.search(path, owner);
-    // A hook that was copied to the lasting directory runs only there.
-    found
-        .hooks
-        .sort_by(|a, b| a.file_name().cmp(&b.file_name()));
-    found.hooks.dedup_by(|a, b| a.file_name() == b.file_name());
     if found.hooks.len() > MAX_HOOKS {
         let text = format!(
             "Running only the first {MAX_HOOKS} hooks in {}",
@@ -80,15 +72,6 @@ pub(super) fn has_line(hook: &Path, wanted: &str) -> bool {
         && head
             .split(|byte| *byte == b'\n')
             .any(|line| line.trim_ascii() == wanted.as_bytes())
-}
-
-/// Returns `qdevice-hooks.d` for `qdevice/hooks.d`. Hooks there run too, and `pvecm qdevice remove`
-/// does not delete them.
-pub fn lasting_directory(path: &Path) -> Option<PathBuf> {
-    if !path.ends_with("qdevice/hooks.d") {
-        return None;
-    }
-    Some(path.parent()?.with_file_name("qdevice-hooks.d"))
 }
 
 impl Found {

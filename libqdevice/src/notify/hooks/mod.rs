@@ -19,7 +19,7 @@ use crate::io::ipc_server::{Question, Then};
 use crate::io::log::{counted, tell, tell_of};
 use crate::ipc::Reply;
 use crate::report::HooksReport;
-pub use find::{Found, Refusal, lasting_directory};
+pub use find::{Found, Refusal};
 use nix::unistd::{User, geteuid};
 use queue::Queue;
 use run::{Input, Mode, Runner};
@@ -224,7 +224,7 @@ impl Hooks {
                 Mode::Once => (Mode::Once, Arc::clone(&self.queue(&hook).running)),
                 Mode::Retried | Mode::Test => (Mode::Test, Arc::default()),
             };
-            let input = Input::of_event(&test, mode);
+            let input = Input::of_event(&test);
             runs.spawn(async move {
                 let _running = running.lock().await;
                 let (run, _) = runner.run_one(&hook, &input, mode).await;

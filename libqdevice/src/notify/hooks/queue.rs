@@ -153,7 +153,7 @@ impl Worker {
         {
             return Outcome::Done;
         }
-        let input = Input::of_event(record, self.mode);
+        let input = Input::of_event(record);
         let (run, outcome) = self.runner.run_one(&self.hook, &input, self.mode).await;
         self.results
             .send_modify(|report| results::store(report, [(self.hook.clone(), run)]));

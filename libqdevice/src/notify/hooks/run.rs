@@ -42,11 +42,11 @@ pub(super) struct Input {
 }
 
 impl Input {
-    pub(super) fn of_event(record: &Record, mode: Mode) -> Self {
+    pub(super) fn of_event(record: &Record) -> Self {
         Self {
             event: record.event.kind.name(),
             source: record.source,
-            variables: environment(record, mode),
+            variables: environment(record),
         }
     }
 
@@ -141,14 +141,8 @@ impl Runner {
 /// Returns the environment variables of an event, without the prefix `COROSYNC_EVENT`.
 ///
 /// Variables that do not apply are omitted.
-fn environment(record: &Record, mode: Mode) -> Vec<(&'static str, String)> {
+fn environment(record: &Record) -> Vec<(&'static str, String)> {
     let event = &record.event;
-    // Copies of the mail hook of 4.0.0-rc.7 ask for retries, and put the JSON into one line of the
-    // mail.
-    let json = match mode {
-        Mode::Once => record.json(),
-        Mode::Retried | Mode::Test => record.json_for_mail(),
-    };
     let all = [
         ("_SCHEMA", Some(record.schema.to_string())),
         ("_SEQUENCE", Some(record.sequence.to_string())),
@@ -164,7 +158,7 @@ fn environment(record: &Record, mode: Mode) -> Vec<(&'static str, String)> {
         ("_REASON", event.reason.map(str::to_owned)),
         ("_SUMMARY", event.summary.clone()),
         ("_TEXT", Some(event.to_string())),
-        ("_JSON", Some(json)),
+        ("_JSON", Some(record.json())),
     ];
     all.into_iter()
         .filter_map(|(name, value)| Some((name, value?)))

@@ -317,26 +317,6 @@ fn runs_at_most_16_hooks() {
 }
 
 #[test]
-fn hooks_of_both_directories_run_once() {
-    let folder = Folder::new();
-    let old = folder.0.path().join("qdevice/hooks.d");
-    let lasting = folder.0.path().join("qdevice-hooks.d");
-    for (place, names) in [(&old, ["a", "b"]), (&lasting, ["b", "c"])] {
-        fs::create_dir_all(place).unwrap();
-        fs::set_permissions(place, Permissions::from_mode(0o755)).unwrap();
-        for name in names {
-            test_support::script::install(&place.join(name), 0o755, "#!/bin/sh\n");
-        }
-    }
-    let found = || find::hooks(&old, current_user()).hooks;
-    let kept = [lasting.join("b"), lasting.join("c")];
-    assert_eq!(found(), [&[old.join("a")], &kept[..]].concat());
-    // As `pvecm qdevice remove` does.
-    fs::remove_dir_all(folder.0.path().join("qdevice")).unwrap();
-    assert_eq!(found(), kept);
-}
-
-#[test]
 fn only_hook_that_asks_for_it_runs_again() {
     let folder = Folder::new();
     folder.add("released", 0o755, "echo released >> $OUT; exit 75");

@@ -3,9 +3,7 @@
 use super::stale_votes::without_stale_votes;
 use crate::base::{NodeId, NodeNames, Vote, escape_controls};
 use crate::report::code::Code;
-use crate::report::device::{
-    AgreementReport, AwaitedFor, BackingServer, ConnectionState, DeviceReport,
-};
+use crate::report::device::{AgreementReport, AwaitedFor, BackingServer, DeviceReport};
 use crate::report::fix::{Fix, Step};
 use crate::report::phrases::{nodes, verb};
 use crate::report::quorum::QuorumView;
@@ -110,12 +108,7 @@ impl<'a> Case<'a> {
 
     /// Whether the connected servers that count suffice for the vote.
     pub(super) fn reaches_agreed(&self) -> bool {
-        if let Some(reaching) = &self.report.reaching {
-            return reaching.contains(&self.report.node);
-        }
-        // Older daemons also call a server connected that only has the name of the agreed one.
-        let is_other = self.change.is_some_and(|one| one.servers == one.configured);
-        self.report.link.state == ConnectionState::Connected && (self.has_vote() || !is_other)
+        self.report.reaches_arbiters()
     }
 
     /// Whether more than half of the servers in corosync.conf are connected, during a change.

@@ -172,15 +172,10 @@ impl Case<'_> {
         let Some(change) = self.change else {
             return Err(NoTakeOver::Unnecessary(self.hosts(|one| one.counts)));
         };
-        let reaching = match &self.report.reaching {
-            Some(reaching) => reaching.clone(),
-            // An older daemon reports only its own connection.
-            None if self.reaches_agreed() => vec![self.report.node],
-            None => Vec::new(),
-        };
+        let reaching = &self.report.reaching;
         if !reaching.is_empty() {
             return Err(NoTakeOver::OldArbiter {
-                nodes: sentence(&self.nodes(&reaching)),
+                nodes: sentence(&self.nodes(reaching)),
                 arbiters: change.servers.join(", "),
             });
         }

@@ -40,7 +40,7 @@ impl ClusterDiagnosis {
         let (apart, missing) = report.missing().into_iter().partition(is_member);
         // A node that has just connected has not reported its membership and its quorum yet.
         let has_reported = |node: &NodeReport| !node.membership.is_empty();
-        let lacks_quorum = |node: &NodeReport| node.quorate == Some(false);
+        let lacks_quorum = |node: &NodeReport| !node.quorate;
         let sees_all = |node: &NodeReport| connected.is_subset(&node.membership.iter().collect());
         Self {
             split_off: those(&|node| has_reported(node) && !sees_all(node)),

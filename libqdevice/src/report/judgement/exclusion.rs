@@ -49,6 +49,7 @@ impl Exclusion {
             | FailureCause::AlgorithmDiffers
             | FailureCause::DuplicateNodeId
             | FailureCause::Tls
+            | FailureCause::VoteReleased
             | FailureCause::Unknown => return None,
         };
         Some(Self {
@@ -64,7 +65,7 @@ impl Exclusion {
         if server.is_connected() {
             return None;
         }
-        let cause = server.link.last_failure.as_ref()?.cause?;
+        let cause = server.failure_cause()?;
         Self::new(cause, &server.host, server.port, cluster)
     }
 

@@ -3,7 +3,7 @@
 use super::case::{Case, Words, is_slow};
 use super::exclusion::{Exclusion, RENAME_CLUSTER};
 use crate::report::code::Code;
-use crate::report::device::{BackingServer, FailureCause, LinkFailure};
+use crate::report::device::{BackingServer, FailureCause};
 use crate::report::fix::{Fix, Step, by_hand};
 
 impl Case<'_> {
@@ -103,7 +103,7 @@ impl Case<'_> {
                     "wait a few seconds if this node has just restarted. Otherwise, {RENAME_CLUSTER}"
                 )),
             },
-            _ if failure.is_some_and(LinkFailure::is_of_tls) => Words {
+            Some(FailureCause::Tls) => Words {
                 code: unexplained,
                 text: not_connected,
                 remedy: by_hand(
@@ -122,15 +122,9 @@ impl Case<'_> {
     }
 }
 
-/// The last failure of a link that [`is_released`]. Reports have no code for it, so the text must
-/// stay as earlier daemons send it.
-pub(crate) const RELEASED_VOTE: &str =
-    "Too few arbiters are voting for this node, so it is releasing this arbiter's vote";
-
 /// Whether this node has disconnected to return a vote that falls short of a majority.
 fn is_released(server: &BackingServer) -> bool {
-    let failure = server.link.last_failure.as_ref();
-    failure.is_some_and(|one| one.text == RELEASED_VOTE)
+    server.failure_cause() == Some(FailureCause::VoteReleased)
 }
 
 const STALL_FIX: &str = "find out why this node is stalling. Possible causes are a shortage of memory or CPU time, a paused \

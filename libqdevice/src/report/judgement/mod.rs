@@ -1,4 +1,4 @@
-//! Judges the health of a node from its report, which may come from an older daemon.
+//! Judges the health of a node from its report.
 //!
 //! `rules` has the table from which `diagnosis` derives the problems of a node. `wording`, `link`,
 //! `exclusion`, `change`, `agreement` and `forced` then put the most urgent one into words.
@@ -19,7 +19,6 @@ mod wording;
 pub use cluster::{ClusterDiagnosis, cluster_condition};
 pub(crate) use diagnosis::Diagnosis;
 pub use exclusion::{Exclusion, RENAME_CLUSTER, rename_otherwise};
-pub(crate) use link::RELEASED_VOTE;
 pub use link::same_on_all_nodes;
 pub use stale_votes::without_stale_votes;
 pub use wording::{BROKEN_LINK_FIX, CANCEL_WAIT, apart_fix};

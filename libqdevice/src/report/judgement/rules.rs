@@ -215,7 +215,7 @@ fn missed_change(case: &Case<'_>) -> Option<Severity> {
         .awaited
         .iter()
         .any(|one| one.reason == AwaitedFor::Configuration);
-    let do_others_reach_agreed = case.report.reaching.iter().flatten().next().is_some();
+    let do_others_reach_agreed = !case.report.reaching.is_empty();
     let reaches_none = !case.reaches_agreed() && !case.reaches_configured();
     error_if(do_others_differ && do_others_reach_agreed && reaches_none)
 }

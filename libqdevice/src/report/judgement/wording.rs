@@ -189,7 +189,7 @@ impl Case<'_> {
         );
         if self.has_vote_from_elsewhere() {
             // A vote that the member has kept looks the same as that of another arbiter.
-            let kept = if self.report.keeps_vote == Some(true) {
+            let kept = if self.report.keeps_vote {
                 ", which lms with wait_for_all may have kept"
             } else {
                 ""

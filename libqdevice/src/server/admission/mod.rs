@@ -8,8 +8,8 @@ pub(super) use init::{check_init, init_reply};
 use super::connections::Connection;
 use super::context::Turn;
 use super::refusal::Fault;
-use super::{Cause, ClientInfo, Notice, PeerId, Protection, Refusal};
-use crate::base::{ClusterName, Fingerprint, TlsMismatch, TlsSupport};
+use super::{Cause, ClientInfo, Notice, PeerId, Refusal};
+use crate::base::{ClusterName, Fingerprint, Protection, TlsMismatch, TlsSupport};
 use crate::wire::{Message, MsgType, PreInit, PreInitReply};
 use std::collections::BTreeSet;
 

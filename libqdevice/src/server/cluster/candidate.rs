@@ -1,7 +1,7 @@
 //! A client that asks to join a cluster, and the extensions that it supports.
 
-use crate::base::{Algorithm, Millis, NodeId, RingAddresses, RingId, TieBreaker};
-use crate::server::{PeerId, Protection, ServerConfig};
+use crate::base::{Algorithm, Millis, NodeId, Protection, RingAddresses, RingId, TieBreaker};
+use crate::server::{PeerId, ServerConfig};
 use crate::vote::guard::{ClientKind, FirstNode};
 use crate::wire::{Init, LeaseUpdate, MsgType, OptType};
 use std::sync::Arc;

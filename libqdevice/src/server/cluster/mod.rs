@@ -14,15 +14,15 @@ pub(super) use session::Session;
 
 use super::context::Turn;
 use super::diagnostics::ClusterHistory;
-use super::{ClientInfo, Notice, PeerId, Protection, Refusal, VoteChange};
+use super::{ClientInfo, Notice, PeerId, Refusal, VoteChange};
 use crate::base::{
-    Algorithm, ClusterName, Diagnostic, DisconnectReason, Millis, NodeId, NodeNames, TieBreaker,
-    Time, VoteReason, vote_times,
+    Algorithm, ClusterName, Diagnostic, DisconnectReason, Millis, NodeId, NodeNames, Protection,
+    TieBreaker, Time, VoteReason, vote_times,
 };
 use crate::vote::guard::{BlockingGrant, ConnectionEnd, Contact, Guard, GuardStore, SavedCluster};
 use crate::vote::{Finding, Judge, Member, Members};
 use crate::wire::Init;
-use relay::{ClusterRelay, Origin};
+use relay::ClusterRelay;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -168,25 +168,13 @@ impl Cluster {
         &self,
         node: NodeId,
         init: &Init,
-        address: &str,
         protection: Protection,
     ) -> bool {
-        let (Some(session), Some(member)) = (self.sessions.get(&node), self.members.get(&node))
-        else {
-            return false;
-        };
-        let is_same_process = match self.relay.origin(node, init) {
-            // The address does not matter: two clusters of one name may be behind one NAT, and a
-            // node may have two networks.
-            Origin::SameProcess => true,
-            Origin::Unnumbered => {
-                host_of(&session.address) == host_of(address)
-                    && init.ring == Some(member.ring)
-                    && init.node_names.get(node) == self.names.get(node)
-            }
-            Origin::Other => false,
-        };
-        is_same_process && protection >= session.protection
+        // The address does not matter: two clusters of one name may be behind one NAT, and a node
+        // may have two networks.
+        self.sessions.get(&node).is_some_and(|session| {
+            self.relay.is_same_process(node, init) && protection >= session.protection
+        })
     }
 
     /// Records a message of a node with a lease. Without another one by `silent_after`, its
@@ -267,11 +255,6 @@ impl Cluster {
             contact_of(self.peer_of(node)?)
         })
     }
-}
-
-/// Returns the address without the port.
-fn host_of(address: &str) -> &str {
-    address.rsplit_once(':').map_or(address, |(host, _)| host)
 }
 
 /// Questions of the other parts.

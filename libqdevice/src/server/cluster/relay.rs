@@ -37,16 +37,6 @@ struct Speaker {
     next: Time,
 }
 
-/// Whether an INIT comes from the process of a connected node.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Origin {
-    SameProcess,
-    /// Nodes of earlier releases send no number of their process.
-    Unnumbered,
-    /// Another process, or one that knows this server by two names.
-    Other,
-}
-
 /// Reason why a server cannot take over a cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum NoTakeOver {
@@ -108,21 +98,13 @@ impl ClusterRelay {
             })
     }
 
-    /// Compares an INIT with that of the connected `node`.
-    pub(super) fn origin(&self, node: NodeId, init: &Init) -> Origin {
-        let Some(known) = self.speaker(node) else {
-            return Origin::Other;
-        };
-        if init.server_name.is_none()
-            || init.server_name != known.server_name
-            || init.run != known.run
-        {
-            Origin::Other
-        } else if init.run.is_some() {
-            Origin::SameProcess
-        } else {
-            Origin::Unnumbered
-        }
+    /// Whether an INIT comes from the process of the connected `node`, under the same name of this
+    /// server.
+    pub(super) fn is_same_process(&self, node: NodeId, init: &Init) -> bool {
+        self.speaker(node).is_some_and(|known| {
+            let is_same_name = init.server_name.is_some() && init.server_name == known.server_name;
+            is_same_name && init.run.is_some() && init.run == known.run
+        })
     }
 
     /// Passes the texts of all other nodes to a new one. If it does not support the relay, tells

@@ -1,6 +1,6 @@
 use super::candidate::{Candidate, lists_option};
-use crate::base::{Diagnostic, Heuristics, NodeProfile, RingAddresses, Vote};
-use crate::server::{PeerId, Protection};
+use crate::base::{Diagnostic, Heuristics, NodeProfile, Protection, RingAddresses, Vote};
+use crate::server::PeerId;
 use crate::wire::OptType;
 use std::sync::Arc;
 

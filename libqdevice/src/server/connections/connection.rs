@@ -1,11 +1,12 @@
 use super::protection::{Tls, check_spelling, check_tls, protection};
 use crate::base::{
-    ClusterName, Diagnostic, DisconnectReason, Fingerprint, Millis, NodeId, Time, vote_times,
+    ClusterName, Diagnostic, DisconnectReason, Fingerprint, Millis, NodeId, Protection, Time,
+    vote_times,
 };
 use crate::server::cluster::Cluster;
 use crate::server::clusters::{ClusterId, Clusters};
 use crate::server::refusal::Fault;
-use crate::server::{ClientCertificate, ClientInfo, Protection, ServerConfig};
+use crate::server::{ClientCertificate, ClientInfo, ServerConfig};
 use crate::vote::guard::Contact;
 use std::sync::Arc;
 

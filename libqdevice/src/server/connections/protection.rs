@@ -1,7 +1,6 @@
 //! TLS and certificates of clients.
 
-use crate::base::{ClusterName, TlsSupport};
-use crate::report::Protection;
+use crate::base::{ClusterName, Protection, TlsSupport};
 use crate::server::clusters::Clusters;
 use crate::server::refusal::Fault;
 use crate::server::{Cause, ClientCertificate, Refusal, ServerConfig};

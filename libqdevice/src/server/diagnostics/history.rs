@@ -117,8 +117,8 @@ const DISCONNECTED_MAX: usize = 256;
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::base::NodeId;
-    use crate::report::{Moment, Trigger};
+    use crate::base::{NodeId, Trigger};
+    use crate::report::Moment;
     use crate::vote::{Finding, Members};
 
     fn decide(server: &mut ServerHistory, history: &mut ClusterHistory) {

@@ -1,8 +1,9 @@
 use crate::base::{
     AboutNode, Algorithm, Change, ClusterName, DisconnectReason, Heuristics, NodeId, NodeName,
-    NodeNames, Quorate, RingId, TieBreaker, TlsMismatch, TlsSupport, Trigger, Vote, VoteReason,
+    NodeNames, Protection, Quorate, RingId, TieBreaker, TlsMismatch, TlsSupport, Trigger, Vote,
+    VoteReason,
 };
-use crate::server::{Cause, Protection, Refusal};
+use crate::server::{Cause, Refusal};
 use crate::vote::Finding;
 use crate::wire::{DecodeFault, Malformed};
 use std::fmt;

@@ -1,10 +1,10 @@
 //! Reports of the server for the tools and D-Bus. They only read its parts.
 
 use super::status::security_text;
-use crate::base::{Algorithm, ClusterName, KeepActivePartition, NodeId, Quorate, Time};
+use crate::base::{Algorithm, ClusterName, KeepActivePartition, NodeId, Protection, Quorate, Time};
 use crate::report::{
     Clients, ClusterReport, ConfiguredNode, Heading, HeuristicsResults, History, Moment,
-    NodeReport, Protection, ServerReport, WaitsFor,
+    NodeReport, ServerReport, WaitsFor,
 };
 use crate::server::Server;
 use crate::server::cluster::{Cluster, Session};
@@ -209,7 +209,7 @@ impl Server {
                 membership: shown.membership_heuristics,
                 regular: shown.regular_heuristics,
             },
-            quorate: Some(member.quorate == Some(Quorate::Yes)),
+            quorate: member.quorate == Some(Quorate::Yes),
             vote: shown.votes.any,
             ruling: shown.votes.ruling,
             current_vote: shown.votes.current,

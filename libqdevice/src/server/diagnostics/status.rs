@@ -3,8 +3,8 @@
 //!
 //! Texts with cluster names are bytes, because a name need not be UTF-8.
 
-use crate::base::{ClusterName, Heuristics, NodeId, TieBreaker, TlsSupport, Verbosity};
-use crate::report::{Clients, ClusterReport, NodeReport, Protection, ServerReport};
+use crate::base::{ClusterName, Heuristics, NodeId, Protection, TieBreaker, TlsSupport, Verbosity};
+use crate::report::{Clients, ClusterReport, NodeReport, ServerReport};
 use std::fmt::Display;
 use std::io::{self, Write};
 

@@ -1,13 +1,12 @@
 //! The way of INIT through the parts: the admission of a client to its cluster.
 
 use super::Parts;
-use crate::base::{ClusterName, NodeId, TlsSupport};
-use crate::server::admission;
+use crate::base::{ClusterName, NodeId, Protection, TlsSupport};
 use crate::server::cluster::{lists_option, lists_relay, server_id_for};
 use crate::server::clusters::ClusterId;
 use crate::server::connections::Connection;
 use crate::server::context::Turn;
-use crate::server::{Cause, Notice, PeerId, Protection, Refusal};
+use crate::server::{Cause, Notice, PeerId, Refusal, admission};
 use crate::vote::guard::ConnectionEnd;
 use crate::wire::{Init, Message, OptType, Relay};
 
@@ -140,13 +139,11 @@ impl Parts {
         let node = request.node?;
         let old = cluster.peer_of(node)?;
         let protection = connection.protection(turn.config);
-        Some(
-            if cluster.is_return_of_node(node, request, connection.address(), protection) {
-                Holder::SameProcess(old)
-            } else {
-                Holder::OtherProcess(old)
-            },
-        )
+        Some(if cluster.is_return_of_node(node, request, protection) {
+            Holder::SameProcess(old)
+        } else {
+            Holder::OtherProcess(old)
+        })
     }
 
     /// Writes to the connection of a silent node, once.

@@ -46,7 +46,7 @@ fn node_report_has_time_of_connection_and_quorum() {
         bench.send(1, quorum(quorate));
         let node = first_node(&bench);
         assert_eq!(node.connected_at_ms, Moment(5_000));
-        assert_eq!(node.quorate, Some(shown));
+        assert_eq!(node.quorate, shown);
     }
 }
 

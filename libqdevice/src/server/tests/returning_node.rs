@@ -60,8 +60,6 @@ fn same_process_may_change_its_address() {
     assert_eq!(after(first(), from(other, Some(1), Some(7))), REPLACED);
     assert_eq!(after(first(), from(other, Some(1), Some(8))), DUPLICATE);
     assert_eq!(after(first(), from(other, None, Some(7))), EXCLUDED);
-    let older = |host| from(host, Some(1), None);
-    assert_eq!(after(older(NAT), older(other)), DUPLICATE);
 }
 
 #[test]
@@ -100,8 +98,6 @@ fn same_name_behind_nat_replaces_nothing() {
     assert_eq!(after(ours(), node(Some(8), 4, "db1")), DUPLICATE);
     assert_eq!(after(ours(), node(None, 4, "db1")), DUPLICATE);
     assert_eq!(after(ours(), node(Some(7), 8, "db1")), REPLACED);
-    let older = || node(None, 4, "db1");
-    assert_eq!(after(older(), node(None, 4, "web1")), DUPLICATE);
-    assert_eq!(after(older(), node(None, 8, "db1")), DUPLICATE);
-    assert_eq!(after(older(), older()), REPLACED);
+    let unnumbered = || node(None, 4, "db1");
+    assert_eq!(after(unnumbered(), unnumbered()), DUPLICATE);
 }

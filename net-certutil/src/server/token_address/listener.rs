@@ -3,7 +3,6 @@
 use libqdevice::certs::parse_host;
 use std::net::IpAddr;
 use std::num::ParseIntError;
-use tool_common::address::Family;
 use tool_common::doctor::DaemonOptions;
 
 /// The options `-l`, `-p` and `-4` of the daemon.
@@ -61,15 +60,6 @@ impl Listener {
             None => !self.is_loopback() && (address.is_ipv4() || !self.has_option_4),
         };
         has_address && port == self.port
-    }
-
-    /// Returns the versions of IP with which nodes can reach the daemon.
-    pub fn families(&self) -> Vec<Family> {
-        match self.address() {
-            Some(own) if own.is_ipv4() || !own.is_unspecified() => vec![Family::of(own)],
-            None if self.has_option_4 => vec![Family::V4],
-            Some(_) | None => Family::of_this_host(),
-        }
     }
 
     fn address(&self) -> Option<IpAddr> {

@@ -9,12 +9,12 @@ pub use listener::Listener;
 
 use crate::server::joined::JoinedDir;
 use crate::shared::failure::Failure;
-use libqdevice::certs::{CertError, host_text};
+use libqdevice::base::host_text;
+use libqdevice::certs::CertError;
 use remembered::Remembered;
 use std::net::IpAddr;
 use std::path::Path;
-use tool_common::address::{Family, is_own_address};
-use tool_common::firewall;
+use tool_common::address::is_own_address;
 use tool_common::problem::Problem;
 use tool_common::supervisor::Supervisor;
 
@@ -143,36 +143,19 @@ impl TokenAddress {
 
     /// Returns no problem if the nodes can connect to one of the host's addresses, because they try
     /// all of them.
-    fn closed_port(&self, listener: &Listener) -> Vec<Problem> {
-        if listener::is_loopback(&self.host) {
-            return Vec::new();
-        }
+    fn closed_port(&self, listener: &Listener) -> Option<Problem> {
         let addresses = own::remote_addresses(&self.host);
-        if addresses.is_empty() {
-            // Only the nodes may know the name, so it can stand for any address.
-            return listener
-                .families()
-                .into_iter()
-                .filter_map(|family| firewall::blocks(family, listener.port()))
-                .collect();
+        let is_closed =
+            |address: &IpAddr| is_own_address(*address) && !listener.accepts(*address, self.port);
+        if !addresses.iter().all(is_closed) {
+            return None;
         }
-        let problems: Option<Vec<Problem>> = addresses
-            .into_iter()
-            .map(|address| self.closed_port_at(address, listener))
-            .collect();
-        problems.into_iter().flatten().take(1).collect()
-    }
-
-    fn closed_port_at(&self, address: IpAddr, listener: &Listener) -> Option<Problem> {
-        if is_own_address(address) && !listener.accepts(address, self.port) {
-            let shown = host_text(&address.to_string(), self.port);
-            return Some(Problem::by_hand(
-                format!(
-                    "corosync-qnetd is not listening on {shown}, because of its -l, -p or -4 option"
-                ),
-                "unless this host forwards the connections, change that option, or specify a different --host HOST:PORT",
-            ));
-        }
-        firewall::blocks(Family::of(address), listener.port())
+        let shown = host_text(&addresses.first()?.to_string(), self.port);
+        Some(Problem::by_hand(
+            format!(
+                "corosync-qnetd is not listening on {shown}, because of its -l, -p or -4 option"
+            ),
+            "unless this host forwards the connections, change that option, or specify a different --host HOST:PORT",
+        ))
     }
 }

@@ -195,7 +195,9 @@ fn defeated_vote_is_said_in_every_state() {
     for situation in [
         healthy(),
         silent,
-        node.running(|_, report| report.link.state = ConnectionState::ConnectFailed),
+        node.running(|_, report| {
+            (report.link.state, report.reaching) = (ConnectionState::ConnectFailed, Vec::new());
+        }),
         node.running(|view, report| (view.quorate, report.quorate) = (false, false)),
     ] {
         let text = status(&with_pacemaker(situation, QuorumPolicy::Ignore, &[]));

@@ -22,7 +22,10 @@ fn restart_asks_only_if_it_ends_a_lasting_vote() {
         let Process::Running(report) = &mut site.daemon.process else {
             panic!("no daemon");
         };
-        (report.link.state, report.keeps_vote) = (state, Some(keeps_vote));
+        (report.link.state, report.keeps_vote) = (state, keeps_vote);
+        report
+            .reaching
+            .retain(|_| state == ConnectionState::Connected);
         let questions = judge(&site, &[Step::RestartDaemon]).unwrap();
         assert_eq!(
             questions.concat().contains("no quorum"),
@@ -102,7 +105,7 @@ fn restart_warns_if_vote_then_needs_arbiter() {
         let Process::Running(report) = &mut site.daemon.process else {
             panic!("no daemon");
         };
-        report.keeps_vote = Some(keeps_vote);
+        report.keeps_vote = keeps_vote;
         let warning = warnings(&site, &[Step::RestartDaemon]);
         assert_eq!(warning.contains("without the arbiter"), warns);
     }

@@ -336,7 +336,7 @@ impl World {
             Some(_) | None => TlsSupport::Supported,
         };
         if !self.reaches_arbiter(node) {
-            report.link.state = ConnectionState::ConnectFailed;
+            (report.link.state, report.reaching) = (ConnectionState::ConnectFailed, Vec::new());
         }
         if hosts.len() > 1 {
             let first = report.all_servers().remove(0);

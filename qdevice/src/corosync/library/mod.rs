@@ -20,9 +20,10 @@ use super::{
 use cmap_thread::CmapThread;
 use group::GroupClient;
 use libqdevice::base::{Millis, NodeId};
-use libqdevice::client::{CmapSnapshot, VoteFacts};
+use libqdevice::client::CmapSnapshot;
 use libqdevice::io::clock;
 use libqdevice::io::log::tell;
+use libqdevice::vote::VoteFacts;
 use registrar::Registrar;
 use std::ffi::CString;
 use std::time::Duration;

@@ -6,10 +6,10 @@ use crate::corosync::{
     CsError, Devices, Event, LeaveFault, MasterWins, Poll, RegisterFault, Registration, Service,
 };
 use libqdevice::base::{NodeId, NodeState, RingId};
-use libqdevice::client::{NodeVotes, RunningVotes, VoteFacts};
+use libqdevice::client::RunningVotes;
 use libqdevice::io::log::tell;
 use libqdevice::io::{clock, sbd};
-use libqdevice::vote::WaitForAll;
+use libqdevice::vote::{NodeVotes, VoteFacts, WaitForAll};
 use std::collections::BTreeSet;
 use std::ffi::CString;
 use std::os::fd::BorrowedFd;

@@ -12,7 +12,8 @@ use corosync_qdevice::corosync::{
     Registration, Service,
 };
 use libqdevice::base::NodeId;
-use libqdevice::client::{CmapSnapshot, CmapValue, NodeVotes, VoteFacts};
+use libqdevice::client::{CmapSnapshot, CmapValue};
+use libqdevice::vote::{NodeVotes, VoteFacts};
 use rustix::time::{ClockId, clock_gettime};
 use std::collections::{BTreeMap, VecDeque};
 use std::io::Write;

@@ -7,6 +7,5 @@ mod vote_text;
 
 pub use report::device_report;
 pub use run_report::{LastLines, RunReport, Wall};
-pub(in crate::client) use text::link_text;
 pub use text::{servers_text, summary};
 pub use vote_text::vote_text;

@@ -73,9 +73,9 @@ pub fn device_report(node: &Node, heading: Heading, wall: Wall<'_>) -> DeviceRep
         quorate: membership.quorate == Quorate::Yes,
         quorum_nodes: voters.collect(),
         expected_votes: membership.running.expected_votes,
-        expected_votes_at_start: Some(view.local.votes.expected_at_start()),
+        expected_votes_at_start: view.local.votes.expected_at_start(),
         needed_expected_votes: needed_expected_votes(view.local),
-        keeps_vote: Some(view.guard.proof().holds(view.local)),
+        keeps_vote: view.guard.proof().holds(view.local),
         forced: view.guard.forced_from().map(|at| ForcedReport {
             is_cast: view.is_forced(),
             starts_at_ms: wall(at),
@@ -91,7 +91,7 @@ pub fn device_report(node: &Node, heading: Heading, wall: Wall<'_>) -> DeviceRep
             .is_joining
             .then(|| peers.iter().flat_map(Peers::awaited).collect()),
         other_host_names: peers.iter().flat_map(Peers::with_other_names).collect(),
-        reaching: Some(reaching),
+        reaching,
         storage: (!failing.is_empty()).then(|| StorageReport {
             failing,
             ..StorageReport::default()

@@ -84,7 +84,7 @@ const fn state_text(state: ConnectionState) -> &'static str {
 
 /// Returns the status text of the node and one link. `wall` formats a time as local time:
 /// `YYYY-MM-DDThh:mm:ss`.
-pub(in crate::client) fn link_text(
+fn link_text(
     view: &View<'_>,
     server: usize,
     verbosity: Verbosity,

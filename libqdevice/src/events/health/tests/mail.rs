@@ -4,7 +4,7 @@ use super::mailbox::{Mailbox, no_troubles, records};
 use super::sight::{ARBITER, N1, N2, RING};
 use super::world::{APPEARED, HEALTHY_CLUSTER, World, node_report, of_cluster, troubles};
 use crate::base::{ClusterName, NodeId, NodeName, Time};
-use crate::events::{ClusterHealth, Delivery, Event, EventKind, NodeHealth, Record, Source};
+use crate::events::{ClusterHealth, Delivery, Event, EventKind, NodeHealth, Source};
 use crate::report::{ConfiguredNode, ConnectionState};
 use serde_json::{Value, json};
 
@@ -86,18 +86,14 @@ fn long_names_fit_into_a_line() {
         .collect();
     (report.membership, report.quorate) = (vec![NodeId(1)], false);
     report.link.state = ConnectionState::Connecting;
+    report.reaching.clear();
     let (mut health, mut mailbox) = (NodeHealth::default(), Mailbox::new(Source::Qdevice));
     health.update(at(0), &report);
     let event = health.update(at(120), &report).unwrap();
-    assert!(
-        Record::new(Source::Qdevice, 1, 1, event.clone())
-            .json()
-            .len()
-            > 998
-    );
     mailbox.note(at(120), of_cluster(event.clone()));
     mailbox.send(at(120), &|| troubles(at(120), &health, &report));
-    assert!(mailbox.mails[0].records[0].len() <= 990);
+    let record: Value = serde_json::from_str(&mailbox.mails[0].records[0]).unwrap();
+    assert_eq!(record["text"].as_str(), event.text.as_deref());
     assert!(mailbox.mails[0].text.contains(&event.text.unwrap()));
     assert_eq!(
         mailbox.take_codes(),

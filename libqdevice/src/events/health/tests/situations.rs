@@ -1,7 +1,7 @@
 //! The events of n1, n2 and the arbiter in common situations.
 
 use super::sight::{ARBITER, N1, N2, RING};
-use super::world::{World, node_report};
+use super::world::{World, node_report, set_connected};
 use crate::base::{NodeId, NodeState, Time, Vote};
 use crate::events::NodeHealth;
 use crate::report::{ConfiguredNode, ConnectionState, DeviceReport, QuorumNode};
@@ -303,7 +303,7 @@ fn isolated_node_does_not_claim_its_old_quorum() {
             "Fix: check the network connection of n1",
         ),
     ] {
-        report.link.state = state;
+        set_connected(&mut report, state == ConnectionState::Connected);
         let text = text_after_boot(&report);
         assert!(!text.contains("has quorum"), "{text}");
         assert!(text.contains(advice), "{text}");
@@ -316,11 +316,7 @@ fn alternating_problems_are_announced() {
     health.update(Time::default(), &report);
     report.cast.vote = Vote::WaitForReply;
     let first = (1..30).find(|second| {
-        report.link.state = if second % 8 < 4 {
-            ConnectionState::Connecting
-        } else {
-            ConnectionState::Connected
-        };
+        set_connected(&mut report, second % 8 >= 4);
         health
             .update(Time::from_millis(second * 1_000), &report)
             .is_some()

@@ -276,11 +276,7 @@ impl World {
         } else {
             Vote::Nack
         };
-        report.link.state = if sight.links[index] {
-            ConnectionState::Connected
-        } else {
-            ConnectionState::Connecting
-        };
+        set_connected(report, sight.links[index]);
         report.unstable = node.health.unstable().cloned();
         let since_ms = report.apart.pop().map_or(wall, |apart| apart.since_ms);
         if sight.links[index] && sight.links[RING] && !sight.links[1 - index] {
@@ -391,12 +387,22 @@ fn configured() -> Value {
 pub(super) fn node_report(node: usize) -> DeviceReport {
     from_value(json!({"schema": 1, "report": "qdevice-status", "version": "1", "at_ms": 0, "node": IDS[node], "cluster": "K",
         "timeout_ms": 10_000, "sync_timeout_ms": 30_000, "configured": configured(), "membership": IDS, "quorate": true,
-        "quorum_nodes": [], "expected_votes": 3, "certificates": [], "history": [],
+        "quorum_nodes": [], "expected_votes": 3, "expected_votes_at_start": 3, "keeps_vote": false,
+        "reaching": [IDS[node]], "certificates": [], "history": [],
         "server": {"host": "qa", "port": 5403, "tls": "supported", "algorithm": "ffsplit", "tie_breaker": {"rule": "lowest"},
             "keep_active_partition": true, "connect_timeout_ms": 1, "heartbeat_ms": 1},
         "link": {"state": "connected", "connects": 1}, "cast": {"vote": "ack", "active": true, "interval_ms": 1},
-        "heuristics": {"mode": "off", "latest": "pass", "regular": "pass", "membership": "pass", "connect": "pass"}}))
+        "heuristics": {"mode": "off", "latest": "pass", "regular": "pass", "membership": "pass", "connect": "pass",
+            "sync_timeout_ms": 0}}))
     .unwrap()
+}
+
+pub(super) fn set_connected(report: &mut DeviceReport, is_connected: bool) {
+    (report.link.state, report.reaching) = if is_connected {
+        (ConnectionState::Connected, vec![report.node])
+    } else {
+        (ConnectionState::Connecting, Vec::new())
+    };
 }
 
 pub(super) static HEALTHY_CLUSTER: LazyLock<ClusterReport> = LazyLock::new(|| {
@@ -415,7 +421,7 @@ fn cluster_report(sessions: [Option<Sight>; 2]) -> Option<ClusterReport> {
     for (index, mut node) in take(&mut report.nodes).into_iter().enumerate() {
         if let Some(sight) = sessions[index] {
             node.membership = sight.membership(index);
-            node.quorate = Some(sight.is_quorate());
+            node.quorate = sight.is_quorate();
             node.may_cast = sight.has_vote;
             report.nodes.push(node);
         }

@@ -1,4 +1,4 @@
-//! Cases that running daemons show only for a moment, or only in earlier releases.
+//! Cases that running daemons show only for a moment.
 //! `e2e/tests/observed/health.rs` has the others.
 
 mod links;
@@ -14,15 +14,20 @@ fn report(changes: &Value) -> DeviceReport {
     let mut report = json!({"schema": 1, "report": "qdevice-status", "version": "1", "at_ms": 60_000, "node": 1,
         "cluster": "K", "timeout_ms": 10_000, "sync_timeout_ms": 30_000, "configuration_version": 1,
         "configured": [node(1), node(2)], "ring": {"node": 1, "seq": 4}, "membership": [1, 2],
-        "quorate": true, "quorum_nodes": [], "expected_votes": 3,
+        "quorate": true, "quorum_nodes": [], "expected_votes": 3, "expected_votes_at_start": 3,
+        "keeps_vote": false,
         "server": {"host": "a", "port": 5403, "tls": "supported", "algorithm": "ffsplit",
             "tie_breaker": {"rule": "lowest"}, "keep_active_partition": true, "connect_timeout_ms": 1, "heartbeat_ms": 1},
         "link": link("connected"), "cast": cast("ack"),
         "heuristics": {"mode": "off", "latest": "undefined", "regular": "undefined", "membership": "undefined",
-            "connect": "undefined"},
+            "connect": "undefined", "sync_timeout_ms": 0},
         "certificates": [], "history": []});
     for (key, value) in changes.as_object().unwrap() {
         report[key] = value.clone();
+    }
+    if report["reaching"].is_null() {
+        let is_connected = report["link"]["state"] == "connected";
+        report["reaching"] = json!(Vec::from_iter(is_connected.then_some(1)));
     }
     from_value(report).unwrap()
 }
@@ -36,7 +41,7 @@ fn cast(vote: &str) -> Value {
 }
 
 fn server(host: &str, state: &str, vote: &str) -> Value {
-    json!({"host": host, "port": 5403, "vote": vote, "link": link(state)})
+    json!({"host": host, "port": 5403, "vote": vote, "counts": true, "link": link(state)})
 }
 
 fn change(old: &str, new: &str, reason: &str) -> Value {
@@ -336,7 +341,7 @@ fn dead_member_has_no_vote_from_elsewhere() {
 #[test]
 fn released_arbiter_needs_no_repair() {
     let mut released = server("a", "disconnected", "nack");
-    released["link"]["last_failure"] = json!({"at_ms": 1, "text": RELEASED_VOTE});
+    released["link"]["last_failure"] = json!({"at_ms": 1, "text": "x", "cause": "vote-released"});
     let mut changes = json!({"servers": [released, server("b", "connecting", "nack"), server("c", "connected", "ack")],
         "link": link("connecting"), "cast": cast("nack")});
     expect(
@@ -408,11 +413,9 @@ fn withheld_vote_is_not_called_cast() {
 }
 
 #[test]
-fn late_alert_is_not_a_stopped_server() {
-    let text =
-        "Unhandled error when reading from server (the server aborted the handshake (alert 40))";
+fn failure_of_tls_is_not_a_stopped_server() {
     let mut lost = link("disconnected");
-    lost["last_failure"] = json!({"at_ms": 1, "text": text});
+    lost["last_failure"] = json!({"at_ms": 1, "text": "x", "cause": "tls"});
     let changes = json!({"link": lost, "cast": cast("nack")});
     expect(&changes, HealthState::NoArbiter, "check the certificates");
 }

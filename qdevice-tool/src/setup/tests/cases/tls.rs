@@ -38,6 +38,7 @@ fn report_of(site: &mut Site) -> &mut DeviceReport {
 }
 
 fn refuse_daemon(site: &mut Site, cause: FailureCause) {
+    report_of(site).reaching.clear();
     let link = &mut report_of(site).link;
     link.state = ConnectionState::Disconnected;
     link.last_failure = Some(LinkFailure {

@@ -17,7 +17,7 @@ pub(super) const ARBITER: Place = Place::Qnetd;
 pub(super) const HOSTS: [Place; 3] = [N1, N2, ARBITER];
 const NAMES: [&str; 3] = ["n1", "n2", "arbiter"];
 
-const HOOK: &str = include_str!("../../../../../../examples/hooks/mail");
+const HOOK: &str = include_str!("../../../../../../dist/mail-hook");
 const PLUGIN: &str = include_str!("../../../../../../examples/monitoring/check_corosync_qdevice");
 const MAIL_TIMEOUT: Duration = Duration::from_secs(60);
 /// `sendmail` fails temporarily while this file exists.
@@ -29,6 +29,8 @@ const INSTALL: &str = r#"hostname "$1"
     mount -t tmpfs -o mode=755 none /usr/local/sbin
     printf '#!/bin/sh\ntest -e $0.down && exit 75\n{ cat; echo; } >>%s\n' "$2" >/usr/local/sbin/sendmail
     chmod 755 /usr/local/sbin/sendmail
+    install "$4" /usr/local/sbin/mail-hook
+    sed -i 's|^exec .*|exec mail-hook|' /etc/corosync/mail
     install -m 666 /dev/null "$2"
     install -m 666 /dev/null "$3"
     printf '#!/bin/sh\ntest $1 != health-changed || printenv COROSYNC_EVENT_JSON >>%s\n' "$3" >/etc/corosync/events
@@ -48,12 +50,17 @@ pub(super) fn pause(seconds: u64) -> Result<()> {
 impl<'a> Site<'a> {
     pub(super) fn boot(cluster: &'a mut Cluster) -> Result<Self> {
         let checked = [0; 3];
+        let program = cluster.programs().ours.join("corosync-mail-hook");
+        let program = program.to_string_lossy();
         let site = Self { cluster, checked };
         for (place, name) in HOSTS.into_iter().zip(NAMES) {
             let host = site.host(place)?;
             host.write("/etc/corosync/mail", HOOK)?;
             host.write("/etc/corosync/plugin", PLUGIN)?;
-            host.succeed("sh", &["-ec", INSTALL, "sh", name, MAILBOX, EVENTS])?;
+            host.succeed(
+                "sh",
+                &["-ec", INSTALL, "sh", name, MAILBOX, EVENTS, &program],
+            )?;
         }
         site.cluster.boot()?;
         site.cluster.watch_rarely()?;
@@ -139,7 +146,16 @@ impl<'a> Site<'a> {
     }
 
     pub(super) fn mailbox(&self, place: Place) -> Result<String> {
-        self.host(place)?.read(MAILBOX)
+        self.unwrapped(place, MAILBOX)
+    }
+
+    /// Reads a file, and joins the lines of mails that were wrapped for transport.
+    fn unwrapped(&self, place: Place, file: &str) -> Result<String> {
+        let text = self.host(place)?.read(file)?;
+        Ok(text
+            .replace("=\n", "")
+            .replace("\n ", " ")
+            .replace("=20", " "))
     }
 
     pub(super) fn wait_until_safe(&self) -> Result<()> {
@@ -202,8 +218,7 @@ impl<'a> Site<'a> {
 
     fn records(&self, place: Place, file: &str) -> Result<Vec<Value>> {
         Ok(self
-            .host(place)?
-            .read(file)?
+            .unwrapped(place, file)?
             .lines()
             .filter_map(|line| serde_json::from_str(line).ok())
             .collect())
@@ -214,7 +229,7 @@ impl<'a> Site<'a> {
     pub(super) fn new_subjects(&self) -> Result<Vec<Vec<String>>> {
         let mut all = Vec::new();
         for (place, checked) in HOSTS.into_iter().zip(self.checked) {
-            let mailbox = self.host(place)?.read(MAILBOX)?;
+            let mailbox = self.mailbox(place)?;
             let subjects = mailbox.lines().filter(|line| {
                 line.starts_with("Subject: ") && !line.ends_with("(unplanned-restart)")
             });

@@ -1,21 +1,20 @@
-//! The mail hook. `tests/packages/mail.sh` tries it with real mail servers, and in the sandbox of
-//! the arbiter.
+//! `tests/packages/mail.sh` also tries the hook with real mail servers, and in the arbiter's sandbox.
 
-use openssl::base64::decode_block;
+use crate::email::Input;
 use std::fs;
-use std::io::{Read as _, Write as _};
-use std::net::{Shutdown, TcpListener, TcpStream};
-use std::process::Command;
+use std::io::{BufRead as _, BufReader, Write as _};
+use std::net::{TcpListener, TcpStream};
 use std::thread;
 use test_support::refusing::RefusingPort;
 use test_support::script;
 
-/// A host named `arbiter`. Its directory replaces `/etc`, `/proc`, `/var` and the programs that
-/// would reach the real mail server or log.
+/// A host named `arbiter`. Its directory replaces the root, and has the programs that would reach
+/// the real mail server or log.
 struct Host {
     directory: tempfile::TempDir,
-    /// The summary of the event, and the start of its text.
+    /// The summary of the email, and the start of its text.
     news: String,
+    is_sandboxed: bool,
 }
 
 impl Host {
@@ -23,14 +22,13 @@ impl Host {
         let host = Self {
             directory: tempfile::tempdir().unwrap(),
             news: "n1 is missing".to_owned(),
+            is_sandboxed: false,
         };
-        host.program("uname", "echo arbiter");
         host.program("hostname", "echo arbiter");
         host.program("postconf", "exit 127");
         host.program("postdrop", "exit 127");
-        host.program("logger", "cat >log");
+        host.program("logger", "exit 0");
         host.program("sendmail", "{ echo \"$@\"; cat; } >sent");
-        host.write("proc/self/status", "NoNewPrivs: 0");
         host
     }
 
@@ -38,7 +36,7 @@ impl Host {
         script::install(
             &self.directory.path().join(name),
             0o755,
-            &format!("#!/bin/sh\n{body}\n"),
+            &format!("#!/bin/sh\ncd \"${{0%/*}}\"\n{body}\n"),
         );
     }
 
@@ -54,66 +52,60 @@ impl Host {
     }
 
     /// Returns the exit status and the output of the hook. Nothing listens for SMTP.
-    fn run(&self, event: &str) -> (i32, String) {
-        self.run_with_port(event, RefusingPort::reserve().address().port())
+    fn run(&self, event: &str) -> (u8, String) {
+        let refusing = RefusingPort::reserve();
+        self.run_with_port(event, refusing.address().port(), self.is_sandboxed)
     }
 
-    fn run_with_port(&self, event: &str, port: u16) -> (i32, String) {
-        let hook = include_str!("../../../../examples/hooks/mail");
-        assert!(hook.contains("/127.0.0.1/25;"));
-        let mut hook = hook.replace("/127.0.0.1/25;", &format!("/127.0.0.1/{port};"));
-        let root = self.directory.path().display();
-        for directory in ["/var/", "/etc/", "/proc/"] {
-            hook = hook.replace(directory, &format!("{root}{directory}"));
-        }
-        let output = Command::new("/bin/bash")
-            .args(["-c", &hook])
-            .current_dir(self.directory.path())
-            .env_clear()
-            .env("PATH", format!("{root}:/usr/bin:/bin"))
-            .env("TZ", "UTC")
-            .env("COROSYNC_EVENT", event)
-            .env("COROSYNC_EVENT_SOURCE", "qnetd")
-            .env("COROSYNC_EVENT_AT_MS", "86400000")
-            .env("COROSYNC_EVENT_CLUSTER", "K")
-            .env("COROSYNC_EVENT_NEW", "degraded")
-            .env("LANG", "C.UTF-8")
-            .env("COROSYNC_EVENT_TEXT", format!("{}. Check it.", self.news))
-            .env("COROSYNC_EVENT_SUMMARY", &self.news)
-            .env("COROSYNC_EVENT_JSON", "{\"node\":1}")
-            .output()
-            .unwrap();
-        (
-            output.status.code().unwrap(),
-            String::from_utf8(output.stdout).unwrap(),
-        )
+    fn run_with_port(&self, event: &str, smtp_port: u16, is_sandboxed: bool) -> (u8, String) {
+        let root = self.directory.path();
+        let host = crate::Host {
+            name: "arbiter".to_owned(),
+            root: root.to_owned(),
+            search_path: format!("{}:/usr/bin:/bin", root.display()).into(),
+            smtp_port,
+            is_sandboxed,
+        };
+        let input = Input {
+            is_test: event == "hook-test",
+            source: "qnetd".to_owned(),
+            subject: self.news.clone(),
+            text: format!("{}. Check it.", self.news),
+            json: "{\"node\":1}".to_owned(),
+        };
+        let outcome = crate::run(&host, &input);
+        (outcome.status as u8, outcome.lines.join("\n"))
     }
 
     /// Sends an alarm from the sandbox to a server that has these replies. Returns the exit status,
     /// and what the server has received.
-    fn run_with_server(&self, replies: &'static str) -> (i32, String) {
-        self.write("proc/self/status", "NoNewPrivs: 1");
+    fn run_with_server(&self, replies: &'static str) -> (u8, String) {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let port = listener.local_addr().unwrap().port();
-        let accepting = listener.try_clone().unwrap();
-        let server = thread::spawn(move || {
-            let (mut client, _) = accepting.accept().unwrap();
-            for code in replies.split_whitespace() {
-                write!(client, "{code}-first\r\n{code} last\r\n").unwrap();
-            }
-            client.shutdown(Shutdown::Write).unwrap();
-            let mut received = String::new();
-            client.read_to_string(&mut received).unwrap();
-            received
-        });
-        let (status, _) = self.run_with_port(ALARM, port);
-        // This ends the server if the hook has not connected.
-        let _ = TcpStream::connect(("127.0.0.1", port));
+        let server = thread::spawn(move || serve(&listener.accept().unwrap().0, replies));
+        let (status, _) = self.run_with_port(ALARM, port, true);
         (status, server.join().unwrap())
     }
 }
 
-const ALARM: &str = "health-changed";
+/// Sends each reply and reads the next command, or the email after reply 354.
+fn serve(mut client: &TcpStream, replies: &str) -> String {
+    let (mut reader, mut received) = (BufReader::new(client), String::new());
+    for code in replies.split_whitespace() {
+        write!(client, "{code}-first\r\n{code} last\r\n").unwrap();
+        while reader
+            .read_line(&mut received)
+            .is_ok_and(|length| length > 0)
+        {
+            if code != "354" || received.ends_with("\r\n.\r\n") {
+                break;
+            }
+        }
+    }
+    received
+}
+
+const ALARM: &str = "mail";
 const SETTINGS: &str = "etc/corosync/qdevice-mail.conf";
 
 #[track_caller]
@@ -122,34 +114,29 @@ fn assert_has(text: &str, part: &str) {
 }
 
 #[test]
-fn reports_health_and_no_steps() {
+fn email_has_summary_text_and_json() {
     let host = Host::new();
-    for event in ["vote-changed", "quorum-changed", "node-disconnected"] {
-        assert_eq!((host.run(event).0, host.sent()), (0, String::new()));
-    }
     assert_eq!(host.run(ALARM).0, 0);
-    assert_has(&host.sent(), ": cluster K: n1 is missing (degraded)\n");
-    assert_has(&host.sent(), "\nDate: Fri, 02 Jan 1970 00:00:00 +0000\n");
+    let sent = host.sent();
     assert_has(
-        &host.sent(),
-        "\n\nn1 is missing.\nCheck it.\n\n{\"node\":1}\n",
+        &sent,
+        "\nSubject: corosync-qnetd on arbiter: n1 is missing\n",
     );
-    assert_eq!(host.run("mail").0, 0);
-    assert_has(&host.sent(), " on arbiter: n1 is missing\n");
-    assert_eq!(host.run("hook-test").0, 0);
-    assert_has(&host.sent(), ": hook-test\n");
+    assert_has(&sent, "\nAuto-Submitted: auto-generated\n");
+    assert_has(&sent, "\n\nn1 is missing.\nCheck it.\n\n{\"node\":1}\n");
 }
 
 #[test]
 fn sender_has_the_best_known_domain() {
     let host = Host::new();
     let sends = |arguments: &str, sender: &str| {
-        host.write("proc/self/status", "NoNewPrivs: 0");
         assert_eq!(host.run(ALARM).0, 0);
-        assert_has(
-            &host.sent(),
-            &format!("{arguments}\nFrom: corosync-qnetd <{sender}>"),
+        assert!(
+            host.sent().starts_with(&format!("{arguments}\n")),
+            "{}",
+            host.sent()
         );
+        assert_has(&host.sent(), &format!("\nFrom: corosync-qnetd <{sender}>"));
         assert_has(
             &host.run_with_server("220 250 250 250 354 250").1,
             &format!("MAIL FROM:<{sender}>"),
@@ -166,7 +153,7 @@ fn sender_has_the_best_known_domain() {
     sends("-i root", "root@origin.example");
     host.write(
         SETTINGS,
-        "# Ours\r\n\r\nto = \"ops\" # all\nfrom=ha@own.example",
+        "\u{feff}# Ours\r\n\r\nto = \"ops\" # all\nfrom=ha@own.example",
     );
     sends("-i -f ha@own.example ops", "ha@own.example");
 }
@@ -174,7 +161,7 @@ fn sender_has_the_best_known_domain() {
 #[test]
 fn reads_settings_of_a67c8df8() {
     let host = Host::new();
-    let settings = include_str!("../../../released/files/a67c8df8/qdevice-mail.conf");
+    let settings = include_str!("../../tests/released/files/a67c8df8/qdevice-mail.conf");
     host.write(SETTINGS, settings);
     assert_eq!(host.run(ALARM).0, 0);
     assert_has(&host.sent(), "-f cluster@example.org root@example.org");
@@ -213,7 +200,7 @@ fn bad_setting_fails_but_root_gets_the_mail() {
     ] {
         let host = Host::new();
         host.write(SETTINGS, line);
-        let (status, output) = host.run(ALARM);
+        let (status, output) = host.run("hook-test");
         assert_eq!(status, 1);
         assert_has(&output, &format!("Ignored \"{line}\""));
         assert_has(&host.sent(), "\nTo: root@arbiter\n");
@@ -228,16 +215,15 @@ fn every_recipient_gets_the_mail() {
     host.write(SETTINGS, "to=a@example.org\nto=ops\n");
     assert_eq!(host.run(ALARM).0, 0);
     assert_has(&host.sent(), "-i a@example.org ops\n");
-    assert_has(&host.sent(), "\nTo: a@example.org,\n ops@arbiter\n");
+    assert_has(&host.sent(), "\nTo: a@example.org, ops@arbiter\n");
     let (status, received) = host.run_with_server("220 250 250 250 250 354 250");
     assert_has(&received, "TO:<a@example.org>\r\nRCPT TO:<ops>\r\nDATA");
     assert_eq!(status, 0);
-    // The first one is rejected, so the run fails, but the second one gets the mail.
+    // The first one is rejected, but the second one gets the mail.
     let (status, received) = host.run_with_server("220 250 250 550 250 354 250");
     assert_has(&received, "RCPT TO:<ops>\r\nDATA");
-    assert_eq!(status, 1);
+    assert_eq!(status, 78);
 
-    host.write("proc/self/status", "NoNewPrivs: 0");
     host.program(
         "sendmail",
         "cat >/dev/null; test \"$*\" = '-i ops' || exit 65; echo ops >sent",
@@ -249,10 +235,10 @@ fn every_recipient_gets_the_mail() {
 #[test]
 fn message_needs_no_extension_of_smtp() {
     let mut host = Host::new();
-    for (news, is_encoded) in [
-        ("x".repeat(2_000), false),
-        ("K\u{f6}ln \u{1f4a5}".repeat(200), true),
-        ("bare\rreturn".to_owned(), true),
+    for news in [
+        "x".repeat(2_000),
+        "K\u{f6}ln \u{1f4a5}".repeat(200),
+        "bare\rreturn".to_owned(),
     ] {
         host.news = news;
         let (status, received) = host.run_with_server("220 250 250 250 354 250");
@@ -260,24 +246,11 @@ fn message_needs_no_extension_of_smtp() {
         let (_, message) = received.split_once("DATA\r\n").unwrap();
         for line in message.split("\r\n") {
             let is_printable = line.bytes().all(|byte| matches!(byte, b' '..=b'~'));
-            let limit = if line.contains("=?") { 76 } else { 997 };
-            assert!(is_printable && line.len() <= limit, "{line:?}");
+            assert!(is_printable && line.len() < 998, "{line:?}");
         }
-        let (header, body) = message.split_once("\r\n\r\n").unwrap();
+        let (header, _) = message.split_once("\r\n\r\n").unwrap();
         for name in ["From", "To", "Subject", "Date", "Message-ID"] {
             assert_eq!(header.matches(&format!("{name}: ")).count(), 1, "{header}");
-        }
-        assert_eq!(header.contains("Encoding: base64"), is_encoded);
-        if is_encoded {
-            let (encoded, _) = body.split_once('.').unwrap();
-            let body = decode_block(&encoded.replace("\r\n", "")).unwrap();
-            assert!(body.starts_with(host.news.as_bytes()));
-            let words = header.split("=?utf-8?B?").skip(1);
-            let words = words.map(|word| decode_block(word.split_once("?=").unwrap().0));
-            let subject: String = words
-                .map(|word| String::from_utf8(word.unwrap()).unwrap())
-                .collect();
-            assert_has(&subject, &host.news.chars().take(100).collect::<String>());
         }
     }
 }
@@ -285,7 +258,7 @@ fn message_needs_no_extension_of_smtp() {
 #[test]
 fn only_temporary_failures_ask_for_a_retry() {
     let host = Host::new();
-    for (of_sendmail, status) in [(75, 75), (69, 75), (67, 1), (127, 1)] {
+    for (of_sendmail, status) in [(75, 75), (69, 75), (67, 1)] {
         host.program("sendmail", &format!("exit {of_sendmail}"));
         assert_eq!(host.run(ALARM).0, status, "{of_sendmail}");
     }
@@ -304,8 +277,8 @@ fn only_temporary_failures_ask_for_a_retry() {
 
 #[test]
 fn sandbox_uses_only_an_unprivileged_sendmail() {
-    let host = Host::new();
-    host.write("proc/self/status", "NoNewPrivs: 1");
+    let mut host = Host::new();
+    host.is_sandboxed = true;
     script::install(
         &host.directory.path().join("postdrop"),
         0o2755,

@@ -1,8 +1,6 @@
-//! Tests the example hooks with test versions of `notify-send` and `sendmail`.
+//! Tests the example hook with a test version of `notify-send`.
 
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
-
-mod mail;
 
 use std::fs;
 use std::path::Path;

@@ -1,0 +1,82 @@
+//! The JSON schema of the tools' output, from the types of the reports.
+
+use libqdevice::events::{self, Source};
+use libqdevice::report::{
+    ClusterList, DeviceReport, Forecast, HeuristicsRun, History, Moment, QuorumView, SCHEMA,
+    ServerReport, WhatIf,
+};
+use schemars::generate::SchemaSettings;
+use schemars::{JsonSchema, Schema, SchemaGenerator};
+use serde_json::{Value, json};
+
+const DESCRIPTION: &str = "Schema version 1, generated from the types of the reports. A program \
+    that follows the schema of the latest release keeps working, unless CHANGELOG.md gives an \
+    upgrade step. Later releases may add fields, and may add values wherever arbitrary strings are \
+    also allowed, so ignore anything that you do not recognise. Times are milliseconds since 1970. \
+    The descriptions call the arbiter the server.";
+
+/// The fields that every line of `watch --json` has. docs/reference/dbus.md describes the others.
+#[derive(JsonSchema)]
+#[schemars(extend("additionalProperties" = true))]
+#[expect(dead_code, reason = "it only describes the output")]
+struct Event {
+    #[schemars(extend("const" = events::SCHEMA))]
+    schema: u32,
+    source: Source,
+    /// Increases by one with every event of the daemon. `null` in `watching` and `events-missed`.
+    sequence: Option<u64>,
+    at_ms: Moment,
+    /// Name of the event. `watching` marks the start of the stream, and `events-missed` means that
+    /// `count` events were dropped because the reader was too slow.
+    event: String,
+}
+
+pub(crate) fn text() -> String {
+    let generator = &mut SchemaSettings::draft2020_12()
+        .for_serialize()
+        .into_generator();
+    let reports = [
+        of_daemons(generator),
+        tool_common::schemas(generator),
+        corosync_qnetd_tool::schemas(generator),
+        corosync_qdevice_tool::schemas(generator),
+    ];
+    let event = Event::json_schema(generator);
+    let mut definitions = generator.take_definitions(true);
+    let mut all = Vec::new();
+    for (name, report) in reports.concat() {
+        let mut report = report.to_value();
+        report["properties"]["report"] = json!({"const": name});
+        report["properties"]["schema"] = json!({"const": SCHEMA});
+        definitions.insert(name.to_owned(), report);
+        all.push(name);
+    }
+    definitions.insert("event".to_owned(), event.to_value());
+    all.push("event");
+    let references: Vec<Value> = all
+        .iter()
+        .map(|name| json!({"$ref": format!("#/$defs/{name}")}))
+        .collect();
+    let schema = json!({
+        "$schema": "https://json-schema.org/draft/2020-12/schema",
+        "title": "Output of corosync-qnetd-tool and corosync-qdevice-tool with --json",
+        "description": DESCRIPTION,
+        "oneOf": references,
+        "$defs": definitions,
+    });
+    // The descriptions are doc comments, in which `None` stands for `null`.
+    format!("{schema:#}\n").replace("`None`", "`null`")
+}
+
+fn of_daemons(generator: &mut SchemaGenerator) -> Vec<(&'static str, Schema)> {
+    vec![
+        ("qnetd-status", ServerReport::json_schema(generator)),
+        ("qnetd-list", ClusterList::json_schema(generator)),
+        ("qnetd-history", History::json_schema(generator)),
+        ("qnetd-what-if", WhatIf::json_schema(generator)),
+        ("qdevice-status", DeviceReport::json_schema(generator)),
+        ("qdevice-heuristics", HeuristicsRun::json_schema(generator)),
+        ("qdevice-quorum", QuorumView::json_schema(generator)),
+        ("qdevice-forecast", Forecast::json_schema(generator)),
+    ]
+}
