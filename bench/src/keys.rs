@@ -1,11 +1,11 @@
 use crate::member;
 use anyhow::Result;
 use chrono::Utc;
-use libqdevice::certs::{
+use openssl::x509::X509;
+use qdevice_pki::certs::{
     AUTHORITY_NICKNAME, Authority, CertifiedName, Database, Key, KeyKind, Request, SERVER_NICKNAME,
     Side, generate_key,
 };
-use openssl::x509::X509;
 use std::fs;
 use std::path::Path;
 use tempfile::TempDir;

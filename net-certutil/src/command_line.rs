@@ -1,17 +1,18 @@
 //! Reads a command line of either program. `operation.rs` of each program knows its operations.
 
-use crate::shared::failure::Failure;
-use crate::shared::option_values::{Parser, check_value, cluster_name, directory, parse};
-use crate::shared::options::is_operation;
-use crate::shared::slips::check_slips;
+use crate::options::is_operation;
+use crate::slips::check_slips;
 use clap::Command;
-use libqdevice::certs::{CertifiedName, JoinToken};
-use libqdevice::io::options::{BadOption, Given, parse_with_operands, unexpected};
-use libqdevice::io::{help, version};
+use qdevice_pki::certs::{CertifiedName, JoinToken};
+use qdevice_pki::shared::failure::Deferred;
+use qdevice_pki::shared::failure::Failure;
+use qdevice_pki::shared::option_values::{Parser, check_value, cluster_name, directory, parse};
+use qdevice_system::Format;
+use qdevice_system::options::{BadOption, Given, parse_with_operands, unexpected};
+use qdevice_system::{help, version};
 use std::ffi::{OsStr, OsString};
 use std::mem::take;
 use std::path::PathBuf;
-pub(crate) use tool_common::cli::Format;
 
 /// Parsed command line.
 #[derive(Debug)]
@@ -26,9 +27,6 @@ pub(crate) enum Invocation<Operation> {
         ignored: Option<String>,
     },
 }
-
-/// A value whose error the operation reports, because other errors take precedence.
-pub(crate) type Deferred<T> = Result<T, Failure>;
 
 /// The options of a command line. Of several with one name, the last one counts.
 pub(crate) struct Options {
@@ -188,11 +186,11 @@ fn error_text(program: &Command, bad: &BadOption) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::node::operation::NodeOperation;
-    use crate::node::quick_start::QuickStartOptions;
-    use crate::server::operation::ServerOperation;
+    use crate::node_operation::NodeOperation;
+    use crate::quick_start::QuickStartOptions;
+    use crate::server_operation::ServerOperation;
     use crate::{node_command, server_command};
-    use libqdevice::certs::Side;
+    use qdevice_pki::certs::Side;
 
     fn parse<Operation>(
         program: &Command,

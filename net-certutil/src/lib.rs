@@ -3,42 +3,32 @@
 //!
 //! pcs, crmsh and Proxmox run these programs and parse their output. So options, files, modes,
 //! output and exit codes are the same as in the shell scripts of the C packages. NSS's command line
-//! tools are not needed.
+//! tools are not needed. This crate has the command lines, and `qdevice-pki` does the work.
 //!
 //! [`Env`] holds everything that the programs work on, so tests can use their own directories. [C:
 //! corosync-qnetd-certutil.sh, corosync-qdevice-net-certutil.sh]
 
-mod node;
-mod server;
-mod shared;
+mod command_line;
+mod daemon_check;
+mod long_options;
+mod node_operation;
+mod options;
+mod quick_start;
+mod server_operation;
+mod slips;
+mod usage;
 
-pub use node::certificates::{Enrolment, NodeCertificates, ServerFault, read_token, terms_of};
-pub use node::check::Demand;
-pub use server::archive::Backup;
-pub use server::backup::{Moved, secrecy_warning};
-pub use server::certificates::ServerCertificates;
-pub use server::check::check_moved;
-pub use server::merge::Merged;
-pub use server::renewal::Renewed;
-pub use server::restore::Restored;
-pub use server::revocation::{Revocation, Revoked};
-pub use server::token_address::Listener;
-pub use server::tokens::{Issued, TokenRequest, Uniqueness, ended_text};
-pub use shared::env::Env;
-pub use shared::join_link::{Rules, Terms};
-pub use shared::listing::Listing;
-pub use shared::option_values;
-pub use shared::options::{node_command, server_command};
+pub use options::{node_command, server_command};
 
-use libqdevice::certs::Side;
-use node::operation::NodeOperation;
-use node::{database, lockout};
-use server::long_options;
-use server::operation::ServerOperation;
-use shared::command_line::{self, Format, Invocation};
-use shared::failure::Failure;
-use shared::findings::Findings;
-use shared::usage;
+use command_line::Invocation;
+use node_operation::NodeOperation;
+use qdevice_pki::certs::Side;
+use qdevice_pki::node::{self, database, lockout};
+use qdevice_pki::shared::failure::Failure;
+use qdevice_pki::shared::findings::Findings;
+use qdevice_pki::{Env, Listing, server};
+use qdevice_system::Format;
+use server_operation::ServerOperation;
 use std::ffi::OsString;
 use std::io::ErrorKind;
 
@@ -63,7 +53,7 @@ pub fn qdevice_net_certutil(env: &mut Env<'_>, args: &[OsString]) -> u8 {
 
 /// Performs an operation of the server. Returns the exit status.
 fn on_server(env: &mut Env<'_>, operation: ServerOperation) -> Result<u8, Failure> {
-    server::daemon::check_database(env, &operation)?;
+    daemon_check::check_database(env, &operation)?;
     match operation {
         ServerOperation::Init(options) => server::ca::init(env, options),
         ServerOperation::Sign {
@@ -92,7 +82,7 @@ fn on_node(env: &mut Env<'_>, operation: NodeOperation) -> Result<u8, Failure> {
         NodeOperation::ImportBundle(file) => {
             lockout::watch(env, |env| database::import_bundle(env, &file))
         }
-        NodeOperation::QuickStart(options) => node::quick_start::run(env, options),
+        NodeOperation::QuickStart(options) => quick_start::run(env, options),
         NodeOperation::List(format) => {
             Listing::read(&env.database(Side::Node), Side::Node)?.print(env, format);
             Ok(())
@@ -169,7 +159,7 @@ fn complete_output(env: &mut Env<'_>) -> Result<(), Failure> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use libqdevice::certs::{Access, Database};
+    use qdevice_pki::certs::{Access, Database};
     use std::path::PathBuf;
 
     /// Temporary directory in place of `/etc/corosync`.
@@ -279,7 +269,7 @@ mod tests {
         ] {
             let (exit, out, err) = etc.call(side, &["--help"]);
             assert_eq!((exit, &*err), (0, ""));
-            assert_eq!(out, libqdevice::io::help(&program));
+            assert_eq!(out, qdevice_system::help(&program));
         }
     }
 

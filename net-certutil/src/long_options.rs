@@ -1,18 +1,18 @@
 //! `--backup`, `--move` and `--restore`, which containers need because they can use a pipe. They
 //! call the same procedures as the commands of `corosync-qnetd-tool`.
 
-use crate::server::archive::Backup;
-use crate::server::backup::{self, secrecy_warning};
-use crate::server::daemon::control;
-use crate::server::restore::{self, Restored};
-use crate::server::revocation::fault_of_list;
-use crate::shared::env::Env;
-use crate::shared::failure::Failure;
-use libqdevice::certs::Side;
+use qdevice_pki::certs::Side;
+use qdevice_pki::server::archive::Backup;
+use qdevice_pki::server::backup::{self, secrecy_warning};
+use qdevice_pki::server::daemon::control;
+use qdevice_pki::server::restore::{self, Restored};
+use qdevice_pki::server::revocation::fault_of_list;
+use qdevice_pki::shared::env::Env;
+use qdevice_pki::shared::failure::Failure;
+use qdevice_system::problem::Problem;
+use qdevice_system::secret_output;
 use std::io::{self, IsTerminal as _};
 use std::path::Path;
-use tool_common::problem::Problem;
-use tool_common::secret_output;
 
 pub(crate) fn backup(env: &mut Env<'_>, file: &Path) -> Result<(), Failure> {
     prepare_output(file)?;

@@ -1,11 +1,12 @@
 //! The operations of `corosync-qdevice-net-certutil`, each with the values of its options.
 
-use crate::node::join::JoinOptions;
-use crate::node::quick_start::QuickStartOptions;
-use crate::shared::command_line::{Deferred, Format, Options};
-use crate::shared::failure::Failure;
-use crate::shared::option_values::{Existing, key_kind, only_with};
-use libqdevice::certs::{CertifiedName, KeyKind};
+use crate::command_line::Options;
+use crate::quick_start::QuickStartOptions;
+use qdevice_pki::certs::{CertifiedName, KeyKind};
+use qdevice_pki::node::join::JoinOptions;
+use qdevice_pki::shared::failure::{Deferred, Failure};
+use qdevice_pki::shared::option_values::{Existing, key_kind, only_with};
+use qdevice_system::Format;
 use std::ffi::OsString;
 use std::path::PathBuf;
 

@@ -1,8 +1,8 @@
 //! Options of both programs, for the parser, `--help`, completions and manual pages.
 
 use clap::{Arg, Command};
-use libqdevice::io::help_options;
-use libqdevice::io::options::{Given, flag, script, valued, valued_word, word};
+use qdevice_system::help_options;
+use qdevice_system::options::{Given, flag, script, valued, valued_word, word};
 
 /// Returns the options of `corosync-qnetd-certutil`.
 #[must_use]

@@ -6,12 +6,11 @@
 //! Copied files have unique names and are in directories that only root can write to. All names are
 //! quoted for the shell.
 
-use crate::shared::command_line::Deferred;
-use crate::shared::env::Env;
-use crate::shared::failure::Failure;
-use crate::shared::option_values::Existing;
 use libqdevice::base::shell_word;
-use libqdevice::certs::{CertifiedName, Side, random};
+use qdevice_pki::certs::{CertifiedName, Side, random};
+use qdevice_pki::shared::env::Env;
+use qdevice_pki::shared::failure::{Deferred, Failure};
+use qdevice_pki::shared::option_values::Existing;
 use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::fs::PermissionsExt as _;

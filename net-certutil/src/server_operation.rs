@@ -1,11 +1,11 @@
 //! The operations of `corosync-qnetd-certutil`, each with the values of its options.
 
-use crate::server::ca::InitOptions;
-use crate::shared::command_line::{Deferred, Options};
-use crate::shared::failure::Failure;
-use crate::shared::option_values::{days, key_kind, only_with};
+use crate::command_line::Options;
 use chrono::Days;
-use libqdevice::certs::CertifiedName;
+use qdevice_pki::certs::CertifiedName;
+use qdevice_pki::server::ca::InitOptions;
+use qdevice_pki::shared::failure::{Deferred, Failure};
+use qdevice_pki::shared::option_values::{days, key_kind, only_with};
 use std::path::PathBuf;
 
 #[derive(Debug)]

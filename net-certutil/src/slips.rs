@@ -1,10 +1,10 @@
 //! Refuses command lines that would change more, or something else, than the administrator can have
 //! meant.
 
-use crate::shared::failure::Failure;
-use crate::shared::options::declared;
+use crate::options::declared;
 use clap::Command;
-use libqdevice::io::options::Given;
+use qdevice_pki::shared::failure::Failure;
+use qdevice_system::options::Given;
 
 /// Checks the options of an operation that changes something. The operations of the C scripts keep
 /// their rules.

@@ -1,7 +1,7 @@
 //! The options that work without a subcommand. [`cli`](crate::cli) has the subcommands.
 
-use libqdevice::io::options::{flag, program};
-use tool_common::command_line::with_common_options;
+use qdevice_cli::command_line::with_common_options;
+use qdevice_system::options::{flag, program};
 
 pub(crate) const NAME: &str = "corosync-qdevice-tool";
 

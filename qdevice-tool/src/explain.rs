@@ -1,10 +1,11 @@
 //! Explains in sentences whether this node has the vote, and why.
 
 use libqdevice::base::Vote;
-use libqdevice::report::phrases::with_port;
-use libqdevice::report::{BackingServer, ConnectionState, DeviceReport, VoteChange, judge};
-use tool_common::problem::fix_sentence;
-use tool_common::words;
+use libqdevice::base::phrases::with_port;
+use libqdevice::report::{BackingServer, ConnectionState, DeviceReport, VoteChange};
+use qdevice_cli::words;
+use qdevice_health::judgement::judge;
+use qdevice_system::problem::fix_sentence;
 
 /// Explains what vote a node casts and why.
 pub(super) fn device(report: &DeviceReport) -> String {

@@ -6,14 +6,14 @@ use crate::setup::{NewVote, check_earlier_arbiters};
 use crate::{order, reports};
 use anyhow::bail;
 use libqdevice::base::NodeId;
-use libqdevice::ipc::Command;
 use libqdevice::report::DeviceReport;
-use tool_common::answer::TextRequest;
-use tool_common::change::{self, Change, ChangeOptions};
-use tool_common::cli::Context;
-use tool_common::problem::Problem;
-use tool_common::tool::Exit;
-use tool_common::words;
+use qdevice_cli::change::{self, Change, ChangeOptions};
+use qdevice_cli::cli::Context;
+use qdevice_cli::tool::Exit;
+use qdevice_cli::words;
+use qdevice_system::answer::TextRequest;
+use qdevice_system::ipc::Command;
+use qdevice_system::problem::Problem;
 
 pub(crate) fn run(context: &Context, options: ChangeOptions) -> Exit {
     change::run(context, "force-quorum", options, |change| {

@@ -3,15 +3,16 @@
 use crate::doctor::{self, Purpose};
 use crate::site::Votequorum;
 use libqdevice::base::{NodeId, NodeNames};
-use libqdevice::ipc::QdeviceJson;
-use libqdevice::report::checks;
-use libqdevice::report::{Forecast, HeuristicsRun, Prediction, SingleFailure};
-use tool_common::answer::{Failed, Source};
-use tool_common::cli::{Context, Format};
-use tool_common::deadline;
-use tool_common::problem::{FIX_LABEL, Problem, fix_sentence};
-use tool_common::tool::{Exit, print, print_json};
-use tool_common::words;
+use libqdevice::report::HeuristicsRun;
+use qdevice_cli::cli::Context;
+use qdevice_cli::tool::{Exit, print, print_json};
+use qdevice_cli::words;
+use qdevice_health::checks;
+use qdevice_health::forecast::{Forecast, Prediction, SingleFailure};
+use qdevice_system::answer::{Failed, Source};
+use qdevice_system::ipc::QdeviceJson;
+use qdevice_system::problem::{FIX_LABEL, Problem, fix_sentence};
+use qdevice_system::{Format, deadline};
 
 /// Runs `forecast`.
 pub(super) fn run(context: &Context, votequorum: Votequorum) -> Exit {
@@ -19,7 +20,7 @@ pub(super) fn run(context: &Context, votequorum: Votequorum) -> Exit {
 }
 
 fn show(context: &Context, votequorum: Votequorum) -> Exit {
-    let socket = tool_common::doctor::qdevice_socket(&context.socket);
+    let socket = qdevice_system::daemon_options::qdevice_socket(&context.socket);
     let (situation, diagnosis) = doctor::diagnose_quickly(&socket, votequorum, Purpose::Forecast);
     let Some(mut forecast) = doctor::forecast(&situation) else {
         return context.tool.failed(&fault(Source::at(&socket), votequorum));

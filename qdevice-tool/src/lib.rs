@@ -30,24 +30,24 @@ pub use site::Votequorum;
 
 use cli::Command;
 use libqdevice::client::QdeviceSettings;
+use qdevice_cli::cli::Context;
+use qdevice_cli::shutdown;
+use qdevice_cli::tool::Exit;
 use std::ffi::OsString;
 use std::process::ExitCode;
 use std::time::Duration;
-use tool_common::cli::Context;
-use tool_common::shutdown;
-use tool_common::tool::Exit;
 
 /// Runs the tool. `args` starts with the program name.
 pub fn run(args: impl IntoIterator<Item = OsString>, votequorum: Votequorum) -> ExitCode {
     let socket = QdeviceSettings::default().local_socket_file;
-    tool_common::cli::run(&socket, args, |command, context| {
+    qdevice_cli::cli::run(&socket, args, |command, context| {
         execute(command, context, votequorum)
     })
 }
 
 /// Returns the subcommands of the tool, for its manual page and its completions.
 pub fn commands() -> clap::Command {
-    tool_common::cli::declaration::<Command>()
+    qdevice_cli::cli::declaration::<Command>()
 }
 
 fn execute(command: Command, context: &Context, votequorum: Votequorum) -> Exit {
@@ -66,7 +66,7 @@ fn execute(command: Command, context: &Context, votequorum: Votequorum) -> Exit 
         Command::Heuristics(table) => reports::heuristics(context, table.layout()),
         Command::Quorum => quorum::run(tool, votequorum, format),
         Command::Watch => reports::watch(context),
-        Command::TestHooks => tool_common::doctor::test_hooks(context),
+        Command::TestHooks => qdevice_cli::doctor::test_hooks(context),
         Command::Metrics(options) => reports::metrics(context, votequorum, options),
         Command::Wait { seconds, safe } => {
             let goal = if safe {

@@ -1,10 +1,9 @@
 //! Formats the reports of the daemon as metrics.
 
 use libqdevice::base::{Heuristics, Vote};
-use libqdevice::report::{
-    ConnectionState, DeviceReport, HealthState, HeuristicsRun, Moment, judge,
-};
-use tool_common::metrics::{NOT_AFTER, Page, Seconds, UP, VERSION};
+use libqdevice::report::{ConnectionState, DeviceReport, HealthState, HeuristicsRun, Moment};
+use qdevice_cli::metrics::{NOT_AFTER, Page, Seconds, UP, VERSION};
+use qdevice_health::judgement::judge;
 
 /// Formats the metrics of a node.
 ///

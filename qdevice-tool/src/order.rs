@@ -1,9 +1,9 @@
 //! Orders that the daemon carries out after a wait, and only while the command that gave them runs.
 
 use anyhow::{Result, bail};
-use libqdevice::io::ipc_client::{AskError, connect};
+use qdevice_system::answer::{Failed, Source};
+use qdevice_system::ipc_client::{AskError, connect};
 use std::io::{self, BufRead as _, BufReader, Read, Write as _};
-use tool_common::answer::{Failed, Source};
 
 /// Sends an order. While it waits, the daemon drops it when the returned connection closes.
 pub(crate) fn give(daemon: Source<'_>, order: &str) -> Result<impl Read + use<>> {

@@ -1,11 +1,12 @@
 //! Waits for the result of a request that takes effect only when the old leases have ended.
 
 use crate::reports;
-use libqdevice::io::clock;
-use libqdevice::report::{DeviceReport, judge};
+use libqdevice::report::DeviceReport;
+use qdevice_health::judgement::judge;
+use qdevice_system::answer::{Failed, Source};
+use qdevice_system::clock;
 use std::thread;
 use std::time::Duration;
-use tool_common::answer::{Failed, Source};
 
 /// Returns the first status that `is_final`, or the last one within the time that the daemon and
 /// its arbiter may need.

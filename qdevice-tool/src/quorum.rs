@@ -4,9 +4,9 @@ use crate::site::{ConfFile, Votequorum, cmap_of};
 use crate::table;
 use libqdevice::base::NodeNames;
 use libqdevice::client::node_names;
-use tool_common::cli::Format;
-use tool_common::screen::Screen;
-use tool_common::tool::{Exit, Tool, print};
+use qdevice_cli::screen::Screen;
+use qdevice_cli::tool::{Exit, Tool, print};
+use qdevice_system::Format;
 
 /// Runs `quorum`.
 pub(super) fn run(tool: Tool, votequorum: Votequorum, format: Format) -> Exit {

@@ -2,8 +2,8 @@
 
 use libqdevice::base::host_text;
 use libqdevice::client::ClientConfig;
-use libqdevice::report::fix::{IntoFix, Place, Step, by_hand};
-use tool_common::problem::Problem;
+use qdevice_health::fix::{IntoFix, Place, Step, by_hand};
+use qdevice_system::problem::Problem;
 
 /// Returns a problem whose fix the doctor can propose in place of the command. It ends with a
 /// repetition of the command.

@@ -1,17 +1,18 @@
 //! The commands that ask the daemon for a report and print it.
 
-use crate::doctor::Purpose;
+use crate::doctor::{self, Purpose};
 use crate::site::Votequorum;
-use crate::{doctor, explain, metrics, table};
-use libqdevice::ipc::{Command, QdeviceJson};
+use crate::{explain, metrics, table};
 use libqdevice::report::DeviceReport;
-use tool_common::answer::{Failed, Source, TextRequest};
-use tool_common::cli::{Context, Format};
-use tool_common::metrics::{Metrics, MetricsOptions};
-use tool_common::screen::Screen;
-use tool_common::table::Layout;
-use tool_common::tool::Exit;
-use tool_common::watch::Watch;
+use qdevice_cli::cli::Context;
+use qdevice_cli::metrics::{Metrics, MetricsOptions};
+use qdevice_cli::screen::Screen;
+use qdevice_cli::table::Layout;
+use qdevice_cli::tool::Exit;
+use qdevice_cli::watch::Watch;
+use qdevice_system::Format;
+use qdevice_system::answer::{Failed, Source, TextRequest};
+use qdevice_system::ipc::{Command, QdeviceJson};
 
 pub(crate) fn device(context: &Context, votequorum: Votequorum) -> Exit {
     show_status(context, |report, screen| {

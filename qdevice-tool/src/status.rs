@@ -2,22 +2,23 @@
 
 use crate::doctor::{self, Diagnosis, Purpose, Situation, Verdict};
 use crate::site::{Votequorum, not_joined};
+use libqdevice::base::phrases::with_port;
 use libqdevice::base::{Algorithm, NodeId, NodeName, Protection, Vote};
-use libqdevice::io::clock;
-use libqdevice::report::checks::{Finding, Severity};
-use libqdevice::report::phrases::with_port;
-use libqdevice::report::{BackingServer, ConnectionState, Heading, Moment, SingleFailure};
+use libqdevice::report::{BackingServer, ConnectionState, Heading, Moment, Severity};
+use qdevice_cli::cli::Context;
+use qdevice_cli::doctor::describe;
+use qdevice_cli::screen::Screen;
+use qdevice_cli::table::table_unless_empty;
+use qdevice_cli::tool::{Exit, print, print_json};
+use qdevice_cli::words;
+use qdevice_health::checks::Finding;
+use qdevice_health::forecast::SingleFailure;
+use qdevice_system::deadline::{self, TimeoutOption};
+use qdevice_system::{Format, clock};
 use serde::Serialize;
-use tool_common::cli::{Context, Format};
-use tool_common::deadline::{self, TimeoutOption};
-use tool_common::doctor::describe;
-use tool_common::screen::Screen;
-use tool_common::table::table_unless_empty;
-use tool_common::tool::{Exit, print, print_json};
-use tool_common::words;
 
 pub(crate) fn run(context: &Context, votequorum: Votequorum, timeout: TimeoutOption) -> Exit {
-    let socket = tool_common::doctor::qdevice_socket(&context.socket);
+    let socket = qdevice_system::daemon_options::qdevice_socket(&context.socket);
     let (situation, diagnosis) = deadline::within(timeout.limit(), || {
         doctor::diagnose_quickly(&socket, votequorum, Purpose::Status)
     });

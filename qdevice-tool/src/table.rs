@@ -1,13 +1,14 @@
 //! Formats the reports of the daemon as tables.
 
+use libqdevice::base::phrases::with_port;
 use libqdevice::base::{NodeId, NodeNames, NodeState, Vote};
-use libqdevice::report::phrases::with_port;
 use libqdevice::report::{
     CommandEnd, CommandResult, DeviceReport, HeuristicsRun, Moment, QuorumView, VoteChange,
-    VoterReport, judge,
+    VoterReport,
 };
-use tool_common::table::{certificates, pairs, result, table};
-use tool_common::words;
+use qdevice_cli::table::{certificates, pairs, result, table};
+use qdevice_cli::words;
+use qdevice_health::judgement::judge;
 
 /// Shows a node, then the configured nodes of its cluster.
 pub(crate) fn node(report: &DeviceReport, width: u16) -> String {

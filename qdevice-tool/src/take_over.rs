@@ -7,10 +7,11 @@ use crate::site::{Votequorum, has_change_marker};
 use crate::{order, reports};
 use anyhow::bail;
 use libqdevice::base::Vote;
-use libqdevice::report::{DeviceReport, NoTakeOver, check_take_over, judge};
-use tool_common::change::{self, ChangeOptions};
-use tool_common::cli::Context;
-use tool_common::tool::Exit;
+use libqdevice::report::{DeviceReport, NoTakeOver, check_take_over};
+use qdevice_cli::change::{self, ChangeOptions};
+use qdevice_cli::cli::Context;
+use qdevice_cli::tool::Exit;
+use qdevice_health::judgement::judge;
 
 const WARNING: &str = "A takeover causes split brain if a missing node is still running and has the vote of the previous arbiter.";
 

@@ -4,20 +4,19 @@ use crate::doctor;
 use crate::site::{CONF, Votequorum, cmap_of};
 use libqdevice::base::Millis;
 use libqdevice::client::{ClusterConfig, QdeviceSettings};
-use libqdevice::corosync_conf::CorosyncConf;
-use libqdevice::io::os_error::Plain;
-use libqdevice::io::{clock, corosync_conf};
-use libqdevice::ipc::QdeviceJson;
 use libqdevice::report::Heading;
+use qdevice_cli::cli::Context;
+use qdevice_cli::tool::{Exit, print, print_json};
+use qdevice_system::answer::Source;
+use qdevice_system::corosync_conf::{CorosyncConf, file as conf_file};
+use qdevice_system::ipc::QdeviceJson;
+use qdevice_system::os_error::Plain;
+use qdevice_system::{Format, clock, deadline};
 use serde::Serialize;
 use std::io::{self, IsTerminal as _, Write as _};
 use std::path::Path;
 use std::thread;
 use std::time::Duration;
-use tool_common::answer::Source;
-use tool_common::cli::{Context, Format};
-use tool_common::deadline;
-use tool_common::tool::{Exit, print, print_json};
 
 /// State that ends the wait.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -31,7 +30,7 @@ pub(super) enum Goal {
 /// Runs `wait`. After `limit` it prints what is missing.
 pub(super) fn run(context: &Context, votequorum: Votequorum, goal: Goal, limit: Duration) -> Exit {
     let mut unchecked = Vec::new();
-    let socket = || tool_common::doctor::qdevice_socket(&context.socket);
+    let socket = || qdevice_system::daemon_options::qdevice_socket(&context.socket);
     let missing = wait(limit, || match goal {
         Goal::Votes => missing_votes(&socket(), votequorum),
         Goal::SafeReboot => {
@@ -97,7 +96,7 @@ fn wait(limit: Duration, mut check: impl FnMut() -> Vec<String>) -> Vec<String> 
 
 /// Returns a line for each problem. Empty if the device votes on every configured node.
 fn missing_votes(socket: &Path, votequorum: Votequorum) -> Vec<String> {
-    let conf = match corosync_conf::read(CONF.as_ref()) {
+    let conf = match conf_file::read(CONF.as_ref()) {
         Ok(bytes) => CorosyncConf::parse(&bytes),
         Err(error) => return vec![format!("Cannot read {CONF}: {}", Plain(&error))],
     };

@@ -1,8 +1,9 @@
 //! Finds a `wait_for_all` that the quorum device defeats.
 
 use crate::site::ConfFile;
-use libqdevice::corosync_conf::{CorosyncConf, Remedy};
-use libqdevice::report::fix::{Fix, Step};
+use qdevice_health::fix::{Fix, Step};
+use qdevice_health::remedy::Remedy;
+use qdevice_system::corosync_conf::CorosyncConf;
 
 /// Explains that the votes of the device can end the wait in place of a missing node.
 ///

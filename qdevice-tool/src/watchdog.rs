@@ -5,7 +5,7 @@
 
 use crate::site::{Known, Sbd, Watchdog};
 use libqdevice::base::Millis;
-use libqdevice::report::fix::{Fix, Step, by_hand};
+use qdevice_health::fix::{Fix, Step, by_hand};
 
 /// A watchdog timeout that is too short for the device, or may be.
 #[derive(Debug, Clone, PartialEq, Eq)]

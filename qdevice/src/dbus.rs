@@ -7,14 +7,13 @@ use crate::earlier_arbiters::check_lost;
 use crate::event_publisher::HubRequest;
 use libqdevice::base::{Quorate, Vote, VoteReason};
 use libqdevice::client::ClientConfig;
-use libqdevice::events::{NO_VOTE, Record};
-use libqdevice::notify::Subscriber;
-use libqdevice::notify::bus::{
+use libqdevice::report::{ConnectionState, DeviceReport, ForcedState, HealthLevel, NoForce};
+use qdevice_health::events::{NO_VOTE, Record};
+use qdevice_health::judgement::{Health, judge};
+use qdevice_system::notify::Subscriber;
+use qdevice_system::notify::bus::{
     self, BusService, Call, Interface, Listeners, Object, Objects, ask, authorize, instance_id,
     reload_certificates,
-};
-use libqdevice::report::{
-    ConnectionState, DeviceReport, ForcedState, Health, HealthLevel, NoForce, judge,
 };
 use std::sync::Arc;
 use tokio::sync::{Mutex, mpsc};

@@ -1,7 +1,7 @@
 //! Switches debug messages on and off, as set by `-d` or corosync.conf.
 
 use libqdevice::client::{CmapSnapshot, Notice, debug_enabled};
-use libqdevice::io::log::{Debug, Log, tell};
+use qdevice_system::log::{Debug, Log, tell};
 
 /// Switch for debug messages.
 #[derive(Debug)]

@@ -1,8 +1,8 @@
 use libqdevice::client::{ClientConfig, QdeviceSettings};
-use libqdevice::events::{DeviceEventBuilder, NodeProblems, Source, StoredAlarms};
-use libqdevice::io::background_file::{BackgroundFile, HEALTH};
-use libqdevice::notify;
 use libqdevice::report::{DeviceReport, HealthLevel, NoForce};
+use qdevice_health::events::{DeviceEventBuilder, NodeProblems, Source, StoredAlarms};
+use qdevice_system::background_file::{BackgroundFile, HEALTH};
+use qdevice_system::notify;
 use tokio::sync::oneshot;
 
 /// Publishes the client's events and receives requests to the hub.

@@ -1,10 +1,10 @@
 //! Log lines about the health of the node.
 
 use libqdevice::base::{Facts, Level, Time};
-use libqdevice::events::{Event, EventKind};
-use libqdevice::io::log::tell_of;
-use libqdevice::report::checks::Severity;
-use libqdevice::report::{Code, Health, HealthState};
+use libqdevice::report::{Code, HealthState, Severity};
+use qdevice_health::events::{Event, EventKind};
+use qdevice_health::judgement::Health;
+use qdevice_system::log::tell_of;
 
 /// Logs a problem once, and its end. The tracker of the alarms determines when a problem has lasted
 /// long enough.
@@ -99,8 +99,8 @@ fn level(health: &Health) -> Level {
 mod tests {
     use super::*;
     use libqdevice::report::HealthState::{self, Healthy, NoArbiter, Waiting};
-    use libqdevice::report::checks::Finding;
-    use libqdevice::report::fix::by_hand;
+    use qdevice_health::checks::Finding;
+    use qdevice_health::fix::by_hand;
 
     /// Returns the seconds at which the log gets a line. The states follow each other every 4 s,
     /// and settle after 10 s.

@@ -1,11 +1,13 @@
 //! Replies to `corosync-qdevice-tool`.
 
 use libqdevice::client::{self, Node, RunReport};
-use libqdevice::events::NodeHealth;
-use libqdevice::io::clock::{self, heading, wall_moment};
-use libqdevice::io::ipc_server::Then;
-use libqdevice::ipc::{QdeviceJson, QdeviceRequest, Reply};
-use libqdevice::report::{Certificate, DeviceReport, NoTakeOver, check_take_over, judge};
+use libqdevice::report::{Certificate, DeviceReport, NoTakeOver, check_take_over};
+use qdevice_health::events::NodeHealth;
+use qdevice_health::judgement::Health;
+use qdevice_health::judgement::judge;
+use qdevice_system::clock::{self, heading, wall_moment};
+use qdevice_system::ipc::{QdeviceJson, QdeviceRequest, Reply};
+use qdevice_system::ipc_server::Then;
 use std::fmt::Write as _;
 
 /// State that `corosync-qdevice-tool` can show.
@@ -62,7 +64,9 @@ pub(crate) fn answer(state: State<'_>, line: &[u8]) -> Answer {
                 .iter()
                 .any(|one| one.link.is_too_slow());
             let is_changing = report.agreement.is_some_and(|one| !one.is_configured);
-            if let (Some(health), true) = (report.health, is_changing || is_too_slow) {
+            if let (Some(health), true) =
+                (report.health.map(Health::from), is_changing || is_too_slow)
+            {
                 // Writing to a String does not fail.
                 let _ = writeln!(text, "\nProblem:\t\t{health}");
             }
@@ -125,7 +129,7 @@ pub(crate) fn report(state: State<'_>) -> DeviceReport {
     report.certificates = state.certificates.to_vec();
     report.stalled_ms = state.stalled_ms;
     report.ring_stalled = state.is_ring_stalled;
-    report.unstable = state.health.unstable().cloned();
+    report.unstable = state.health.unstable().cloned().map(Into::into);
     report.shut_down = state.health.shut_down().to_vec();
     report.unplanned_restart = state.is_unplanned_restart;
     if let Some(storage) = &mut report.storage {
@@ -134,6 +138,6 @@ pub(crate) fn report(state: State<'_>) -> DeviceReport {
             storage.error = state.store_error.map(str::to_owned);
         }
     }
-    report.health = Some(judge(&report, None));
+    report.health = Some(judge(&report, None).into());
     report
 }

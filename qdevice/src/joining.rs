@@ -2,9 +2,9 @@
 //! decides how long.
 
 use libqdevice::client::JOINING_FILE;
-use libqdevice::io::log::tell;
-use libqdevice::io::os_error::Numbered;
-use libqdevice::io::stored_file;
+use qdevice_system::log::tell;
+use qdevice_system::os_error::Numbered;
+use qdevice_system::stored_file;
 use std::path::Path;
 use tokio::task::spawn_blocking;
 

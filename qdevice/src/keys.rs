@@ -2,16 +2,16 @@
 
 use chrono::Utc;
 use libqdevice::base::{ClusterName, TlsSupport};
-use libqdevice::certs::{
+use libqdevice::client::{ClientConfig, QdeviceSettings};
+use libqdevice::report::Certificate;
+use qdevice_health::events::Event;
+use qdevice_pki::certs::{
     Anchors, CertError, Credential, Identity, Side, certified_names, enrol_command, with_database,
 };
-use libqdevice::client::{ClientConfig, QdeviceSettings};
-use libqdevice::events::Event;
-use libqdevice::io::log::tell;
-use libqdevice::report::Certificate;
-use libqdevice::tls::{
+use qdevice_pki::tls::{
     Certificates, Connector, Follower, Lifetime, Loaded, warn_without_trust, with_remedy,
 };
+use qdevice_system::log::tell;
 use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;

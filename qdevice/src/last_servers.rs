@@ -3,12 +3,12 @@
 use crate::signals::SHUTDOWN_TIMEOUT;
 use libqdevice::base::{ClusterName, NodeId, TlsSupport};
 use libqdevice::client::{self, CmapSnapshot, StoredAgreement};
-use libqdevice::io::disk_work::DiskWork;
-use libqdevice::io::durable;
-use libqdevice::io::log::tell;
-use libqdevice::io::os_error::{Numbered, Plain};
-use libqdevice::io::stored_file::{self, READABLE};
 use libqdevice::report::DeviceReport;
+use qdevice_system::disk_work::DiskWork;
+use qdevice_system::durable;
+use qdevice_system::log::tell;
+use qdevice_system::os_error::{Numbered, Plain};
+use qdevice_system::stored_file::{self, READABLE};
 use std::collections::BTreeSet;
 use std::future::pending;
 use std::io::{self, Write};

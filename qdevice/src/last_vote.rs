@@ -2,9 +2,9 @@
 //!
 //! When the daemon repeats this vote, it need not wait for the result.
 
-use crate::corosync::{CsError, Poll};
 use libqdevice::client::{Action, CastFault, Corosync, Event};
 use libqdevice::wire::Message;
+use qdevice_corosync::{CsError, Poll};
 
 /// The last vote accepted by votequorum.
 #[derive(Debug, Default)]

@@ -2,9 +2,9 @@
 //! file.
 
 use libqdevice::client::LeftVote;
-use libqdevice::io::log::tell;
-use libqdevice::io::os_error::Numbered;
-use libqdevice::io::stored_file::{self, READABLE};
+use qdevice_system::log::tell;
+use qdevice_system::os_error::Numbered;
+use qdevice_system::stored_file::{self, READABLE};
 use std::fs;
 use std::io::Write;
 use std::path::{Path, PathBuf};

@@ -3,8 +3,6 @@
 //! All decisions are made by [`libqdevice::client`]. This crate passes events to it and performs
 //! its actions. Start reading at [`run`] and `start`, then `hub`.
 
-pub mod cli;
-pub mod corosync;
 #[cfg(feature = "dbus")]
 mod dbus;
 mod debug;
@@ -25,7 +23,6 @@ mod link;
 mod links;
 mod notices;
 mod probe;
-mod quorum_view;
 mod resolve;
 pub mod run;
 mod service_manager;
@@ -33,5 +30,3 @@ mod signals;
 mod stalls;
 mod start;
 mod vote_log;
-
-pub use quorum_view::quorum_view;

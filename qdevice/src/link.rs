@@ -7,13 +7,12 @@ use crate::probe::{Probe, Way};
 use crate::resolve::ServerName;
 use libqdevice::base::{Facts, Level, Millis, Time};
 use libqdevice::client::{Link as Event, LinkFault};
-use libqdevice::io::clock;
-use libqdevice::io::framed::{Framed, LinkError, Reading};
-use libqdevice::io::log::{tell, tell_of};
-use libqdevice::io::os_error::Numbered;
-use libqdevice::io::{Backoff, fit_backoff, tune};
-use libqdevice::tls::{Connector, Misdated, TlsFault, Transport};
 use libqdevice::wire::{Message, SendFault};
+use qdevice_pki::tls::{Connector, Misdated, TlsFault, Transport};
+use qdevice_system::framed::{Framed, LinkError, Reading};
+use qdevice_system::log::{tell, tell_of};
+use qdevice_system::os_error::Numbered;
+use qdevice_system::{Backoff, clock, fit_backoff, tune};
 use rustix::io::Errno;
 use std::fmt::Display;
 use std::future::Future;
@@ -387,10 +386,10 @@ fn to_usize(bytes: u32) -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use libqdevice::certs::{Authority, Credential, DenyList, KeyKind, SERVER_NAME, generate_key};
     use libqdevice::client::AddressFamily;
-    use libqdevice::tls::{Acceptor, ClientCertificate};
     use libqdevice::wire::{Echo, InitReply, Malformed, PreInit, PreInitReply};
+    use qdevice_pki::certs::{Authority, Credential, DenyList, KeyKind, SERVER_NAME, generate_key};
+    use qdevice_pki::tls::{Acceptor, ClientCertificate};
     use test_support::refusing::RefusingPort;
     use tokio::io::AsyncWriteExt;
     use tokio::net::TcpListener;
@@ -624,7 +623,7 @@ mod tests {
         let authority = Authority::new(key(), now).unwrap();
         let key = key();
         let certificate = authority.certify_server(&key, now).unwrap();
-        let anchors = libqdevice::certs::Anchors::of(authority.certificate());
+        let anchors = qdevice_pki::certs::Anchors::of(authority.certificate());
         let list = DenyList::default();
         let own = Credential { certificate, key };
         (

@@ -2,7 +2,7 @@
 
 use crate::link::Link;
 use libqdevice::client::{Link as Event, Node};
-use libqdevice::tls::Connector;
+use qdevice_pki::tls::Connector;
 use std::future::{Future, poll_fn};
 use std::task::Poll;
 

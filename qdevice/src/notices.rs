@@ -1,13 +1,14 @@
 //! Log lines and events for notices of the node.
 
-use crate::corosync::Corosync;
 use crate::hub::Hub;
+use libqdevice::base::phrases::with_port;
 use libqdevice::base::{Facts, Level};
 use libqdevice::client::{LinkFault, Notice, Reason};
-use libqdevice::io::clock;
-use libqdevice::io::log::tell_of;
-use libqdevice::report::phrases::with_port;
 use libqdevice::wire::ReplyErrorCode;
+use qdevice_corosync::Corosync;
+use qdevice_health::judgement::ExclusionAdvice as _;
+use qdevice_system::clock;
+use qdevice_system::log::tell_of;
 
 impl<C: Corosync> Hub<'_, C> {
     /// Logs a notice and publishes its events. With several servers, the log line names the server.
@@ -22,6 +23,11 @@ impl<C: Corosync> Hub<'_, C> {
             let health = self.event_publisher.builder_mut().node_health_mut();
             health.on_notice(clock::now(), host, notice);
         }
+        let fix = if let Notice::Excluded(exclusion) = notice {
+            format!(". Fix: {}", exclusion.fix())
+        } else {
+            String::new()
+        };
         match host {
             Some(host) if view.names_servers() && notice.is_of_server() => {
                 let peer = with_port(host, self.node.config().port);
@@ -29,9 +35,9 @@ impl<C: Corosync> Hub<'_, C> {
                     peer: Some(&peer),
                     ..facts
                 };
-                tell_of(level, &facts, &format_args!("{host}: {notice}"));
+                tell_of(level, &facts, &format_args!("{host}: {notice}{fix}"));
             }
-            Some(_) | None => tell_of(level, &facts, notice),
+            Some(_) | None => tell_of(level, &facts, &format_args!("{notice}{fix}")),
         }
         if !view.names_servers() || self.changes_state(notice) {
             self.event_publisher

@@ -6,9 +6,9 @@
 
 use crate::resolve::ServerName;
 use libqdevice::base::Millis;
-use libqdevice::io::Backoff;
-use libqdevice::io::framed::{Framed, Reading, SHORT};
 use libqdevice::wire::Message;
+use qdevice_system::Backoff;
+use qdevice_system::framed::{Framed, Reading, SHORT};
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::time::Duration;

@@ -3,8 +3,8 @@
 use dns_lookup::{AddrFamily, AddrInfoHints, SockType, getaddrinfo};
 use libqdevice::base::{Millis, Time};
 use libqdevice::client::{AddressFamily, CmapSnapshot, unresolved_names};
-use libqdevice::io::clock;
-use libqdevice::io::log::tell;
+use qdevice_system::clock;
+use qdevice_system::log::tell;
 use std::collections::BTreeMap;
 use std::io;
 use std::mem::replace;

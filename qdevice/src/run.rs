@@ -1,13 +1,15 @@
 //! Runs the daemon from its command line to its exit status.
 
-use crate::cli::{self, CliError, Invocation, NAME, Options, USAGE};
-use crate::corosync::{Corosync, Library};
 use crate::hub::Ended;
 use crate::left_vote;
 use crate::start::{leave, prepare};
-use libqdevice::io::detach::{Readiness, is_daemon, start_daemon};
-use libqdevice::io::log::{Log, Place, tell};
-use libqdevice::io::{help_hint, options, show_help, show_version, systemd};
+use qdevice_corosync::{Corosync, Library};
+use qdevice_system::daemon_options::qdevice::{
+    self as cli, CliError, Invocation, NAME, Options, USAGE,
+};
+use qdevice_system::detach::{Readiness, is_daemon, start_daemon};
+use qdevice_system::log::{Log, Place, tell};
+use qdevice_system::{help_hint, options, show_help, show_version, systemd};
 use std::ffi::OsString;
 use std::fmt::Display;
 use std::io::{self, Write as _};

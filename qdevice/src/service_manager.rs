@@ -2,11 +2,11 @@
 
 use libqdevice::base::{Millis, vote_times};
 use libqdevice::client::{Node, summary};
-use libqdevice::io::clock;
-use libqdevice::io::detach::Readiness;
-use libqdevice::io::log::tell;
-use libqdevice::io::os_error::Numbered;
-use libqdevice::io::systemd::{self, Watchdog};
+use qdevice_system::clock;
+use qdevice_system::detach::Readiness;
+use qdevice_system::log::tell;
+use qdevice_system::os_error::Numbered;
+use qdevice_system::systemd::{self, Watchdog};
 
 /// Notifies the service manager and the parent process that the daemon has started.
 pub(crate) fn report_ready(readiness: &mut Option<Readiness>) {

@@ -1,6 +1,6 @@
 //! SIGINT and SIGTERM shut down the daemon. SIGUSR1 does so for a restart.
 
-use libqdevice::io::disk_work;
+use qdevice_system::disk_work;
 use std::io;
 use std::time::Duration;
 use tokio::signal::unix::{Signal, SignalKind, signal};

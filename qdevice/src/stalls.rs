@@ -2,7 +2,7 @@
 //! network. Diagnostic only.
 
 use libqdevice::base::{Level, Time};
-use libqdevice::io::log::{counted, tell_of};
+use qdevice_system::log::{counted, tell_of};
 
 #[derive(Debug, Default)]
 pub(crate) struct Stalls {

@@ -3,19 +3,15 @@
 //! The order is that of the C program, so that both report the same error first. [C:
 //! corosync-qdevice.c]
 
-use crate::cli::Options;
-use crate::corosync::Corosync;
 use crate::debug::DebugSwitch;
 use crate::event_publisher::{self, EventPublisher, HubRequest};
 use crate::health_log::HealthLog;
 use crate::heuristics::Heuristics;
 use crate::hub::{Ended, Hub, Order};
 use crate::idle::Idle;
-use crate::joining;
 use crate::keys::{KeySource, Keys};
 use crate::last_servers::LastServers;
 use crate::last_vote::LastVote;
-use crate::left_vote;
 use crate::link::{Limits, Link, Target};
 use crate::links::Links;
 use crate::resolve::{ServerName, resolve_nodes};
@@ -23,24 +19,26 @@ use crate::service_manager::report_ready;
 use crate::signals::{SHUTDOWN_TIMEOUT, Signals};
 use crate::stalls::Stalls;
 use crate::vote_log::VoteLog;
+use crate::{joining, left_vote};
+use libqdevice::base::phrases::with_port;
 use libqdevice::base::{Level, NodeName};
-use libqdevice::certs::Side;
 use libqdevice::client::{ClientConfig, CmapSnapshot, Node, QdeviceSettings, StartFacts};
-use libqdevice::corosync_conf::CorosyncConf;
-use libqdevice::events::Event;
-use libqdevice::io::clock::{self, Alarm};
-use libqdevice::io::corosync_conf;
-use libqdevice::io::detach::Readiness;
-use libqdevice::io::host_name;
-use libqdevice::io::ipc_server::{Ipc, IpcOptions, IpcSocket};
-use libqdevice::io::lock_file::LockFile;
-use libqdevice::io::log::{Log, tell};
-use libqdevice::io::os_error::Numbered;
-use libqdevice::io::systemd::Watchdog;
-use libqdevice::notify::Requests;
-use libqdevice::notify::hooks::{self, HookControl, HookOptions};
-use libqdevice::report::phrases::with_port;
-use libqdevice::tls::{Connector, with_remedy};
+use qdevice_corosync::Corosync;
+use qdevice_health::events::Event;
+use qdevice_pki::certs::Side;
+use qdevice_pki::tls::{Connector, with_remedy};
+use qdevice_system::clock::{self, Alarm};
+use qdevice_system::corosync_conf::{CorosyncConf, file as conf_file};
+use qdevice_system::daemon_options::qdevice::Options;
+use qdevice_system::detach::Readiness;
+use qdevice_system::host_name;
+use qdevice_system::ipc_server::{Ipc, IpcOptions, IpcSocket};
+use qdevice_system::lock_file::LockFile;
+use qdevice_system::log::{Log, tell};
+use qdevice_system::notify::Requests;
+use qdevice_system::notify::hooks::{self, HookControl, HookOptions};
+use qdevice_system::os_error::Numbered;
+use qdevice_system::systemd::Watchdog;
 use std::fmt::Display;
 use std::hash::{BuildHasher, Hasher, RandomState};
 use std::io;
@@ -246,7 +244,7 @@ async fn wait_for_device(
     let is_coming = || {
         [CONF, PROXMOX_CONF]
             .into_iter()
-            .any(|file| corosync_conf::read(file.as_ref()).is_ok_and(|conf| has_device(&conf)))
+            .any(|file| conf_file::read(file.as_ref()).is_ok_and(|conf| has_device(&conf)))
     };
     if snapshot.get(MODEL).is_some() || !is_coming() {
         return Ok(snapshot);

@@ -1,9 +1,9 @@
 //! The log lines about a vote on which the quorum depends.
 
+use libqdevice::base::phrases::nodes;
 use libqdevice::base::{Facts, Level, Vote, VoteReason};
-use libqdevice::io::log::tell_of;
-use libqdevice::report::phrases::nodes;
 use libqdevice::report::{BackingServer, DeviceReport};
+use qdevice_system::log::tell_of;
 
 /// Logs the loss of the vote and its return at once, because the node may be fenced within seconds.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]

@@ -152,7 +152,9 @@ fn options_match_c_program() {
 
 #[test]
 fn help_shows_all_options() {
-    PROGRAMS.help(&libqdevice::io::help(&corosync_qdevice::cli::command()));
+    PROGRAMS.help(&qdevice_system::help(
+        &qdevice_system::daemon_options::qdevice::command(),
+    ));
 }
 
 #[test]

@@ -7,9 +7,10 @@
 mod namespaces;
 
 use libqdevice::base::SplitMix64;
-use libqdevice::corosync_conf::{ConfKey, CorosyncConf, Refusal, Remedy, ValueType};
-use libqdevice::io::corosync_conf::{self, TestResult};
 use namespaces::{hide_system_directories, is_inside, run, start_corosync, try_corosync};
+use qdevice_health::remedy::Remedy;
+use qdevice_system::corosync_conf::file::{self as conf_file, TestResult};
+use qdevice_system::corosync_conf::{ConfKey, CorosyncConf, Refusal, ValueType};
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::process::{Child, Command};
@@ -26,7 +27,7 @@ fn reader_rejects_what_corosync_rejects() {
         let ours = CorosyncConf::parse(&text).fault().map(|fault| fault.line);
         let shown = String::from_utf8_lossy(&text);
         let lines = text.split_inclusive(|byte| *byte == b'\n').count();
-        let theirs = match corosync_conf::test(&text) {
+        let theirs = match conf_file::test(&text) {
             // Other reasons concern the cluster: the file could be parsed.
             TestResult::Rejected(reason) => reason.strip_prefix("line ").map(|rest| {
                 let number = rest.split(':').next().unwrap();

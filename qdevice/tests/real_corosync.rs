@@ -7,15 +7,15 @@
 
 mod namespaces;
 
-use corosync_qdevice::corosync::ffi::NamelessDevice;
-use corosync_qdevice::corosync::{
-    Corosync, CsError, Event, Library, MasterWins, OpenFault, Poll, RegisterFault, Service,
-};
 use libqdevice::base::{NodeId, NodeList, Quorate, RingId};
 use libqdevice::client::{CmapSnapshot, CmapValue};
 use libqdevice::report::{Heading, Moment};
 use libqdevice::vote::NodeVotes;
 use namespaces::{hide_system_directories, is_inside, run, start_corosync};
+use qdevice_corosync::ffi::NamelessDevice;
+use qdevice_corosync::{
+    Corosync, CsError, Event, Library, MasterWins, OpenFault, Poll, RegisterFault, Service,
+};
 use std::fs;
 use std::process::Command;
 use std::time::Duration;
@@ -248,7 +248,7 @@ async fn votes(library: &mut Library, ring: RingId) {
 /// "master wins".
 async fn registers_again_when_forgotten(library: &mut Library, ring: RingId) {
     let flags = || {
-        let view = corosync_qdevice::quorum_view(Heading::of("qdevice-quorum", Moment(0)));
+        let view = qdevice_corosync::quorum_view(Heading::of("qdevice-quorum", Moment(0)));
         view.unwrap().nodes[0].device.clone()
     };
     let forget = async || {
@@ -270,7 +270,7 @@ async fn registers_again_when_forgotten(library: &mut Library, ring: RingId) {
 /// Compares our quorum view with the output of corosync-quorumtool. Ignores the tool's exit status,
 /// which is 2 if nodes are missing.
 fn quorum_view_matches_quorumtool() {
-    let view = corosync_qdevice::quorum_view(Heading::of("qdevice-quorum", Moment(0))).unwrap();
+    let view = qdevice_corosync::quorum_view(Heading::of("qdevice-quorum", Moment(0))).unwrap();
     let output = Command::new("corosync-quorumtool")
         .arg("-s")
         .output()

@@ -1,12 +1,10 @@
 //! Findings about the clusters that the daemon reports as lost or unstable.
 
-use libqdevice::report::checks::Finding;
-use libqdevice::report::fix::by_hand;
-use libqdevice::report::{
-    Code, LostCluster, REJECTION_FIX, ServerReport, UnstableCluster, lost_cluster_fix,
-    stopped_cluster_fix,
-};
-use tool_common::words;
+use libqdevice::report::{Code, LostCluster, ServerReport, UnstableCluster};
+use qdevice_cli::words;
+use qdevice_health::checks::Finding;
+use qdevice_health::fix::by_hand;
+use qdevice_health::judgement::{REJECTION_FIX, lost_cluster_fix, stopped_cluster_fix};
 
 pub(crate) fn findings(server: &ServerReport) -> impl Iterator<Item = Finding> {
     let of_lost = server.lost_clusters.iter().map(lost);
@@ -38,7 +36,7 @@ fn lost(cluster: &LostCluster) -> Finding {
 
 fn unstable(cluster: &UnstableCluster) -> Finding {
     let name = cluster.name.escape_debug();
-    let finding = cluster.finding.clone();
+    let finding = Finding::from(cluster.finding.clone());
     Finding {
         text: format!("Cluster \"{name}\" is unstable. {}", finding.text),
         ..finding

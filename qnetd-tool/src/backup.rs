@@ -3,16 +3,16 @@
 use crate::installed::{Installed, QNETD};
 use anyhow::{Result, bail};
 use clap::{Args, ValueHint};
-use corosync_net_certutil::{Restored, secrecy_warning};
 use libqdevice::base::Protection;
-use libqdevice::ipc::QnetdJson;
 use libqdevice::report::ClusterList;
+use qdevice_cli::change::{self, Change, ChangeOptions};
+use qdevice_cli::cli::Context;
+use qdevice_cli::tool::Exit;
+use qdevice_pki::{Restored, secrecy_warning};
+use qdevice_system::ipc::QnetdJson;
+use qdevice_system::problem::Problem;
+use qdevice_system::supervisor::{Supervisor, engine};
 use std::path::{Path, PathBuf};
-use tool_common::change::{self, Change, ChangeOptions};
-use tool_common::cli::Context;
-use tool_common::problem::Problem;
-use tool_common::supervisor::{Supervisor, engine};
-use tool_common::tool::Exit;
 
 #[derive(Debug, Args)]
 pub(crate) struct BackupOptions {

@@ -3,18 +3,18 @@
 use crate::installed::{Installed, QNETD};
 use anyhow::{Context as _, Result, bail};
 use clap::{Args, Subcommand, ValueHint};
-use corosync_net_certutil::{
+use libqdevice::base::{Fingerprint, TlsSupport, shell_word};
+use libqdevice::report::{ClusterList, ServerReport};
+use qdevice_cli::change::{self, Change, ChangeOptions};
+use qdevice_cli::cli::Context;
+use qdevice_cli::tool::{Exit, print, print_json};
+use qdevice_pki::{
     Revocation, ServerCertificates, TokenRequest, Uniqueness, ended_text, option_values,
 };
-use libqdevice::base::{Fingerprint, TlsSupport, shell_word};
-use libqdevice::ipc::QnetdJson;
-use libqdevice::report::{ClusterList, ServerReport};
+use qdevice_system::ipc::QnetdJson;
+use qdevice_system::problem::Problem;
+use qdevice_system::{Format, secret_output};
 use std::path::{Path, PathBuf};
-use tool_common::change::{self, Change, ChangeOptions};
-use tool_common::cli::{Context, Format};
-use tool_common::problem::Problem;
-use tool_common::secret_output;
-use tool_common::tool::{Exit, print, print_json};
 
 #[derive(Debug, Args)]
 pub(crate) struct TokenCommand {

@@ -4,15 +4,15 @@ use crate::backup::{BackupOptions, RestoreOptions};
 use crate::certs::{CertsOptions, TokenCommand};
 use crate::command_line;
 use clap::{Args, Subcommand};
+use qdevice_cli::change::ChangeOptions;
+use qdevice_cli::cli::Commands;
+use qdevice_cli::command_line::Operation;
+use qdevice_cli::metrics::MetricsOptions;
+use qdevice_cli::table::TableOption;
+use qdevice_cli::tool::Tool;
+use qdevice_system::answer::TextRequest;
+use qdevice_system::deadline::TimeoutOption;
 use std::ffi::OsString;
-use tool_common::answer::TextRequest;
-use tool_common::change::ChangeOptions;
-use tool_common::cli::Commands;
-use tool_common::command_line::Operation;
-use tool_common::deadline::TimeoutOption;
-use tool_common::metrics::MetricsOptions;
-use tool_common::table::TableOption;
-use tool_common::tool::Tool;
 
 /// The cluster that a report is about. `-c` is accepted too, because the options of the C tool have
 /// it.

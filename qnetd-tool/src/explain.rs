@@ -5,9 +5,10 @@ use libqdevice::base::{
 };
 use libqdevice::report::{ClusterReport, Decision, History, Input, NodeReport, WhatIf};
 use libqdevice::vote::Finding;
+use qdevice_cli::words;
+use qdevice_system::address::unmapped;
+use qdevice_system::problem::fix_sentence;
 use std::collections::{BTreeMap, BTreeSet};
-use tool_common::problem::fix_sentence;
-use tool_common::words;
 
 /// Explains the vote of a cluster. `None` means that no node of the cluster is connected.
 pub(super) fn cluster(cluster: Option<&ClusterReport>, history: &History) -> String {
@@ -270,7 +271,7 @@ fn failures(names: &NodeNames, history: &History) -> String {
             "    {}  {}{}: {}\n",
             words::local(failure.at_ms),
             node.unwrap_or_default(),
-            words::address(&failure.address),
+            unmapped(&failure.address),
             failure.text
         )
     });

@@ -4,12 +4,12 @@
 use crate::reports;
 use anyhow::bail;
 use libqdevice::base::ClusterName;
-use libqdevice::ipc::Command;
-use tool_common::answer::TextRequest;
-use tool_common::change::{self, ChangeOptions};
-use tool_common::cli::Context;
-use tool_common::problem::Problem;
-use tool_common::tool::Exit;
+use qdevice_cli::change::{self, ChangeOptions};
+use qdevice_cli::cli::Context;
+use qdevice_cli::tool::Exit;
+use qdevice_system::answer::TextRequest;
+use qdevice_system::ipc::Command;
+use qdevice_system::problem::Problem;
 
 pub(crate) fn run(context: &Context, name: &ClusterName, options: ChangeOptions) -> Exit {
     change::run(context, "forget", options, |change| {

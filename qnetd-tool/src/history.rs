@@ -2,7 +2,7 @@
 
 use libqdevice::base::NodeNames;
 use libqdevice::report::{Decision, History, Input, Told};
-use tool_common::words;
+use qdevice_cli::words;
 
 /// Lists the decisions about a cluster.
 pub(super) fn of_cluster(names: &NodeNames, history: &History) -> String {

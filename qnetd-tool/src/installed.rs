@@ -1,19 +1,20 @@
 //! The server as it is installed on this machine, whether or not it runs.
 
 use anyhow::{Context as _, Result, bail};
-use corosync_net_certutil::{Listener, ServerCertificates};
-use libqdevice::certs::moved_database;
 use libqdevice::server::{Memory, QnetdSettings};
+use qdevice_cli::change::Change;
+use qdevice_cli::cli::Context;
+use qdevice_cli::service::Service;
+use qdevice_pki::certs::moved_database;
+use qdevice_pki::{Listener, ServerCertificates};
+use qdevice_system::answer::Source;
+use qdevice_system::daemon_options;
+use qdevice_system::daemon_options::DaemonOptions;
+use qdevice_system::problem::Problem;
 use std::fs::{self, Permissions};
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::{PermissionsExt as _, chown};
 use std::path::{Path, PathBuf};
-use tool_common::answer::Source;
-use tool_common::change::Change;
-use tool_common::cli::Context;
-use tool_common::doctor::{self, DaemonOptions};
-use tool_common::problem::Problem;
-use tool_common::service::Service;
 
 pub(crate) const QNETD: Service = Service("corosync-qnetd");
 
@@ -41,7 +42,7 @@ impl Installed {
 
     /// Like [`Self::find`], but works on the database in `given`, if there is one.
     pub(crate) fn with_database(context: &Context, given: Option<&Path>) -> Result<Self> {
-        let socket = doctor::qnetd_socket(&context.socket);
+        let socket = daemon_options::qnetd_socket(&context.socket);
         let options = DaemonOptions::of(Source::at(&socket), QNETD.0);
         let settings: QnetdSettings = options.settings();
         let used = PathBuf::from(settings.nss_db_dir);

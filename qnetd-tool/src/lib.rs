@@ -23,24 +23,24 @@ pub use command_line::options;
 
 use cli::Command;
 use libqdevice::server::QnetdSettings;
+use qdevice_cli::cli::Context;
+use qdevice_cli::shutdown;
+use qdevice_cli::tool::Exit;
+use qdevice_system::answer::Failed;
 use std::ffi::{OsStr, OsString};
 use std::process::ExitCode;
-use tool_common::answer::Failed;
-use tool_common::cli::Context;
-use tool_common::shutdown;
-use tool_common::tool::Exit;
 
 /// Runs the tool. `args` starts with the program name.
 pub fn run(args: impl IntoIterator<Item = OsString>) -> ExitCode {
     let socket = QnetdSettings::default().local_socket_file;
-    tool_common::cli::run(&socket, args, |command, context| {
+    qdevice_cli::cli::run(&socket, args, |command, context| {
         execute(command, context).unwrap_or_else(|fault| context.tool.failed(&fault))
     })
 }
 
 /// Returns the subcommands of the tool, for its manual page and its completions.
 pub fn commands() -> clap::Command {
-    tool_common::cli::declaration::<Command>()
+    qdevice_cli::cli::declaration::<Command>()
 }
 
 fn execute(command: Command, context: &Context) -> Result<Exit, Failed> {
@@ -66,7 +66,7 @@ fn execute(command: Command, context: &Context) -> Result<Exit, Failed> {
         }
         Command::Security => reports::security(context)?,
         Command::Watch => reports::watch(context)?,
-        Command::TestHooks => tool_common::doctor::test_hooks(context),
+        Command::TestHooks => qdevice_cli::doctor::test_hooks(context),
         Command::Metrics(options) => reports::metrics(context, options),
         Command::Token(command) => certs::token(context, &command),
         Command::Certs(options) => certs::certs(context, options),

@@ -3,8 +3,8 @@
 use crate::doctor::Verdict;
 use libqdevice::base::Vote;
 use libqdevice::report::{ClusterList, ClusterReport, NodeReport, ServerReport};
-use tool_common::address::is_own_address;
-use tool_common::metrics::{NOT_AFTER, Page, Seconds, UP, VERSION};
+use qdevice_cli::metrics::{NOT_AFTER, Page, Seconds, UP, VERSION};
+use qdevice_system::address::is_own_address;
 
 /// Formats the metrics of the server.
 pub(crate) fn page(status: &ServerReport, list: &ClusterList) -> String {

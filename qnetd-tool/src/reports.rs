@@ -2,17 +2,18 @@
 
 use crate::{explain, history, metrics, table, watch};
 use libqdevice::base::{ClusterName, NodeNames};
-use libqdevice::ipc::{Command, QnetdJson, Split};
 use libqdevice::report::{ClusterList, ClusterReport};
+use qdevice_cli::cli::Context;
+use qdevice_cli::metrics::{Metrics, MetricsOptions};
+use qdevice_cli::screen::Screen;
+use qdevice_cli::table::Layout;
+use qdevice_cli::tool::{Exit, print};
+use qdevice_cli::watch::Watch;
+use qdevice_system::Format;
+use qdevice_system::answer::{Failed, LINE_MAX, Source, TextRequest};
+use qdevice_system::ipc::{Command, QnetdJson, Split};
 use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::{OsStrExt as _, OsStringExt as _};
-use tool_common::answer::{Failed, LINE_MAX, Source, TextRequest};
-use tool_common::cli::{Context, Format};
-use tool_common::metrics::{Metrics, MetricsOptions};
-use tool_common::screen::Screen;
-use tool_common::table::Layout;
-use tool_common::tool::{Exit, print};
-use tool_common::watch::Watch;
 
 pub(crate) fn server(context: &Context) -> Result<Exit, Failed> {
     let daemon = context.daemon();

@@ -3,20 +3,20 @@
 use crate::alarms;
 use crate::doctor::{self, ClusterDiagnosis, DAEMON, Diagnosis};
 use libqdevice::base::{Algorithm, ClusterName, NodeId, Vote};
-use libqdevice::io::clock;
-use libqdevice::report::checks::{Finding, Severity};
-use libqdevice::report::fix::by_hand;
-use libqdevice::report::{ClusterReport, Code, Heading, LostCluster, NodeReport};
+use libqdevice::report::{ClusterReport, Code, Heading, LostCluster, NodeReport, Severity};
+use qdevice_cli::cli::Context;
+use qdevice_cli::doctor::{describe, is_stopped, without_report};
+use qdevice_cli::screen::Screen;
+use qdevice_cli::table::{table, table_unless_empty};
+use qdevice_cli::tool::{Exit, print, print_json};
+use qdevice_cli::words;
+use qdevice_health::checks::Finding;
+use qdevice_health::fix::by_hand;
+use qdevice_system::answer::Failed;
+use qdevice_system::deadline::{self, TimeoutOption};
+use qdevice_system::{Format, address, clock};
 use serde::Serialize;
 use std::cmp::Reverse;
-use tool_common::answer::Failed;
-use tool_common::cli::{Context, Format};
-use tool_common::deadline::TimeoutOption;
-use tool_common::doctor::{describe, is_stopped, without_report};
-use tool_common::screen::Screen;
-use tool_common::table::{table, table_unless_empty};
-use tool_common::tool::{Exit, print, print_json};
-use tool_common::{address, deadline, words};
 
 pub(crate) fn run(
     context: &Context,

@@ -3,9 +3,9 @@
 use libqdevice::base::{Algorithm, NodeNames, Vote, VoteReason, is_unprintable};
 use libqdevice::report::{ClusterList, ClusterReport, Decision, History, NodeReport, ServerReport};
 use libqdevice::vote::Finding;
-use tool_common::address;
-use tool_common::table::{WIDE, certificates, pairs, result, table};
-use tool_common::words;
+use qdevice_cli::table::{WIDE, certificates, pairs, result, table};
+use qdevice_cli::words;
+use qdevice_system::address;
 
 /// Shows the status of the server.
 pub(crate) fn arbiter(report: &ServerReport, width: u16) -> String {

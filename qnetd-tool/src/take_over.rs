@@ -3,18 +3,18 @@
 use crate::reports;
 use anyhow::bail;
 use libqdevice::base::{ClusterName, Vote};
-use libqdevice::io::clock;
-use libqdevice::ipc::Command;
 use libqdevice::report::ClusterReport;
 use libqdevice::vote::Finding;
+use qdevice_cli::change::{self, ChangeOptions};
+use qdevice_cli::cli::Context;
+use qdevice_cli::tool::Exit;
+use qdevice_cli::words;
+use qdevice_system::answer::{Source, TextRequest};
+use qdevice_system::clock;
+use qdevice_system::ipc::Command;
+use qdevice_system::problem::Problem;
 use std::thread;
 use std::time::Duration;
-use tool_common::answer::{Source, TextRequest};
-use tool_common::change::{self, ChangeOptions};
-use tool_common::cli::Context;
-use tool_common::problem::Problem;
-use tool_common::tool::Exit;
-use tool_common::words;
 
 pub(crate) fn run(context: &Context, name: &ClusterName, options: ChangeOptions) -> Exit {
     change::run(context, "take-over", options, |change| {

@@ -2,7 +2,7 @@
 
 use crate::table;
 use libqdevice::report::{ClusterList, ServerReport};
-use tool_common::address;
+use qdevice_system::address;
 
 /// Returns a summary line of the server and the table of its clusters.
 pub(super) fn state(status: &ServerReport, list: &ClusterList, width: u16) -> String {
@@ -28,8 +28,8 @@ pub(super) fn state(status: &ServerReport, list: &ClusterList, width: u16) -> St
 mod tests {
     use super::*;
     use crate::fixture;
+    use qdevice_cli::watch::Frame;
     use std::collections::VecDeque;
-    use tool_common::watch::Frame;
 
     fn lines(width: u16, height: u16) -> Vec<String> {
         let state = state(&fixture::server(), &fixture::list(), width);

@@ -1,8 +1,8 @@
 use crate::handshakes::MAX_ACTIVE;
 use crate::permits::Permits;
 use libqdevice::base::{Level, RejectReason};
-use libqdevice::io::log::{counted, tell_of};
-use libqdevice::io::open_file_advice;
+use qdevice_system::log::{counted, tell_of};
+use qdevice_system::open_file_advice;
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv6Addr};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

@@ -5,8 +5,8 @@
 //! Nodes vote in the same way after both. The reset discards any replies that TCP has not delivered
 //! yet, as a power failure would.
 
-use libqdevice::io::framed::Framed;
-use libqdevice::tls::Transport;
+use qdevice_pki::tls::Transport;
+use qdevice_system::framed::Framed;
 use rustix::net::sockopt::set_socket_linger;
 use std::time::Duration;
 

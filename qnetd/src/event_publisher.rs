@@ -1,10 +1,10 @@
 use crate::failures::Failures;
 use libqdevice::base::{Facts, Level, Time};
-use libqdevice::events::{self, ClusterHealth, EventKind, RejectionLimit, server_events};
-use libqdevice::io::log::tell_of;
-use libqdevice::notify;
 use libqdevice::report::Certificate;
 use libqdevice::server::{Event, Notice, Server};
+use qdevice_health::events::{self, ClusterHealth, EventKind, RejectionLimit, server_events};
+use qdevice_system::log::tell_of;
+use qdevice_system::notify;
 
 /// Publishes the server's events and receives requests to the hub.
 pub(crate) type EventPublisher = notify::EventPublisher<RejectionLimit>;

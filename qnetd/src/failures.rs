@@ -1,7 +1,7 @@
 use libqdevice::base::{ClusterName, Time};
-use libqdevice::io::clock;
 use libqdevice::report::Failure;
 use libqdevice::server::Notice;
+use qdevice_system::clock;
 use std::collections::VecDeque;
 
 /// Last failure of each client, for `explain` and `doctor`.

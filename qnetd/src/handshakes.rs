@@ -1,7 +1,7 @@
 use crate::permits::Permits;
-use libqdevice::io::framed::Framed;
-use libqdevice::io::lower_priority;
-use libqdevice::tls::{Acceptor, Shown, TlsFault, Transport};
+use qdevice_pki::tls::{Acceptor, Shown, TlsFault, Transport};
+use qdevice_system::framed::Framed;
+use qdevice_system::lower_priority;
 use std::future::poll_fn;
 use std::io;
 use std::num::NonZero;
@@ -153,8 +153,8 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 #[cfg(test)]
 mod tests {
     use super::*;
-    use libqdevice::certs::{Authority, Credential, DenyList, KeyKind, generate_key};
-    use libqdevice::tls::ClientCertificate;
+    use qdevice_pki::certs::{Authority, Credential, DenyList, KeyKind, generate_key};
+    use qdevice_pki::tls::ClientCertificate;
     use tokio::net::{TcpListener, TcpStream};
 
     const SLACK: Duration = Duration::from_millis(100);
@@ -164,7 +164,7 @@ mod tests {
         let authority = Authority::new(key(), chrono::Utc::now()).unwrap();
         let key = key();
         let certificate = authority.certify_server(&key, chrono::Utc::now()).unwrap();
-        let anchors = libqdevice::certs::Anchors::of(authority.certificate());
+        let anchors = qdevice_pki::certs::Anchors::of(authority.certificate());
         let list = DenyList::default();
         let own = Credential { certificate, key };
         Acceptor::new(&own, &anchors, list, ClientCertificate::NotAsked).unwrap()

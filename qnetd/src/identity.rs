@@ -5,8 +5,8 @@
 //! complete, and not earlier: it would lose its vote.
 
 use libqdevice::base::{ClusterName, Time};
-use libqdevice::certs::{AUTHORITY_FILE, key_number, parse_authority};
 use libqdevice::server::{Action, Server};
+use qdevice_pki::certs::{AUTHORITY_FILE, key_number, parse_authority};
 use std::fs;
 use std::path::Path;
 

@@ -1,11 +1,11 @@
 use crate::failures::Failures;
 use libqdevice::base::{ClusterName, Time};
-use libqdevice::events::ClusterHealth;
-use libqdevice::io::clock::{self, heading, wall_moment};
-use libqdevice::io::ipc_server::Then;
-use libqdevice::ipc::{Piece, QnetdJson, QnetdRequest, Reply, SendMode};
 use libqdevice::report::{Certificate, ClusterReport, History};
 use libqdevice::server::{Cursor, NoTakeOver, Server, list_text, status_text};
+use qdevice_health::events::ClusterHealth;
+use qdevice_system::clock::{self, heading, wall_moment};
+use qdevice_system::ipc::{Piece, QnetdJson, QnetdRequest, Reply, SendMode};
+use qdevice_system::ipc_server::Then;
 
 /// A query from a tool, with the data that only the hub knows.
 #[derive(Debug, Clone, Copy)]

@@ -4,12 +4,12 @@
 //! certificates. So an error in that program cannot affect votes.
 
 use crate::handshakes::HandshakePool;
-use libqdevice::certs::{JoinResult, OpenTokens};
-use libqdevice::io::framed::Framed;
-use libqdevice::io::watched::WatchedChild;
 use libqdevice::server::{ClientInfo, Notice};
-use libqdevice::tls::Transport;
 use libqdevice::wire::JoinMessage;
+use qdevice_pki::certs::{JoinResult, OpenTokens};
+use qdevice_pki::tls::Transport;
+use qdevice_system::framed::Framed;
+use qdevice_system::watched::WatchedChild;
 use std::io::{self, Write as _};
 use std::net::TcpStream;
 use std::os::fd::OwnedFd;

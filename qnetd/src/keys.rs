@@ -1,15 +1,15 @@
-use crate::cli::Cli;
 use crate::handshakes::HandshakePool;
 use chrono::Utc;
 use libqdevice::base::{Fingerprint, TlsSupport};
-use libqdevice::certs::{
+use libqdevice::report::Certificate;
+use qdevice_pki::certs::{
     CertError, DenyList, Identity, Side, issued_by, key_number, read_deny_list,
 };
-use libqdevice::io::log::tell;
-use libqdevice::report::Certificate;
-use libqdevice::tls::{
+use qdevice_pki::tls::{
     Acceptor, Certificates, ClientCertificate, Lifetime, Loaded, warn_without_trust,
 };
+use qdevice_system::daemon_options::qnetd::Cli;
+use qdevice_system::log::tell;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::{Mutex, PoisonError};

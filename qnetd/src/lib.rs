@@ -6,7 +6,6 @@
 //!
 //! ```text
 //! run               startup order, exit code
-//! cli               command line
 //! main_loop         waits for clients, tools and timers
 //! hub               owns the server
 //! listener          listening socket
@@ -28,7 +27,6 @@
 //! dbus              D-Bus service (feature)
 //! ```
 
-mod cli;
 mod connection;
 mod connection_limit;
 mod crash_reset;
@@ -52,5 +50,4 @@ mod quota;
 mod run;
 mod state;
 
-pub use cli::{Cli, check_options, command};
 pub use run::main;

@@ -1,17 +1,15 @@
-use crate::cli::{Family, Listen};
 use libqdevice::base::Millis;
-use libqdevice::io::interface_addresses;
-use libqdevice::io::log::tell;
-use libqdevice::io::{AcceptBackoff, clock, tune};
+use qdevice_system::daemon_options::qnetd::{Family, Listen};
+use qdevice_system::log::tell;
+use qdevice_system::{AcceptBackoff, clock, interface_addresses, tune};
 use rustix::io::Errno;
 use rustix::net::sockopt::{set_ipv6_v6only, set_socket_reuseaddr};
 use rustix::net::{AddressFamily, SocketFlags, SocketType};
 use std::future::poll_fn;
-use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener as StdListener, ToSocketAddrs};
 use std::task::Poll;
-use std::thread;
 use std::time::Duration;
+use std::{io, thread};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinHandle;
 

@@ -1,4 +1,4 @@
-use libqdevice::io::framed::{Demand, SHORT};
+use qdevice_system::framed::{Demand, SHORT};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 

@@ -1,20 +1,19 @@
 //! File that keeps the votes of the nodes from a clean stop until the next start.
 
 use libqdevice::base::{StoredFault, Time, TlsSupport, check_version, text_version};
-use libqdevice::certs::Database;
-use libqdevice::io::clock;
-use libqdevice::io::disk_work::STOP_TIMEOUT;
-use libqdevice::io::log::tell;
-use libqdevice::io::os_error::Numbered;
-use libqdevice::io::stored_file::{self, PRIVATE};
 use libqdevice::server::{Memory, QnetdSettings, ServerConfig};
-use std::fs;
+use qdevice_pki::certs::Database;
+use qdevice_system::clock;
+use qdevice_system::disk_work::STOP_TIMEOUT;
+use qdevice_system::log::tell;
+use qdevice_system::os_error::Numbered;
+use qdevice_system::stored_file::{self, PRIVATE};
 use std::io::{self, Write as _};
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::mpsc;
-use std::thread;
 use std::time::{Duration, SystemTime};
+use std::{fs, thread};
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 

@@ -230,7 +230,9 @@ fn options_match_c_program() {
 
 #[test]
 fn help_shows_all_options() {
-    PROGRAMS.help(&libqdevice::io::help(&qnetd::command()));
+    PROGRAMS.help(&qdevice_system::help(
+        &qdevice_system::daemon_options::qnetd::command(),
+    ));
 }
 
 #[test]

@@ -21,7 +21,7 @@ start() {
     done
     cd "$project" && mkdir -p target/harmless || exit
     tests=$(cargo test --quiet --locked --workspace --all-features --no-run --message-format=json \
-        --test daemon --test loopback --test programs --test long |
+        --test daemon --test failover --test certificates --test long |
         sed -n 's/.*"executable":"\([^"]*\/deps\/[^"]*\)".*/\1/p' | grep .) || exit
     exec unshare -m -n -i -p -f --kill-child "$project/tests/packages/harmless.sh" "$programs" copy "$tests"
 }

@@ -4,7 +4,7 @@
 set -eu
 unset CDPATH
 root=$(cd "$(dirname "$0")/../.." && pwd)
-plugin=examples/monitoring/check_corosync_qdevice
+plugin=dist/check_corosync_qdevice
 results=${RESULTS:-$root/target/compared}
 mkdir -p "$results"
 results=$(realpath "$results")

@@ -9,14 +9,19 @@ use crate::source::{Source, module_of};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-pub(crate) const CRATES: [&str; 7] = [
+pub(crate) const CRATES: [&str; 12] = [
     "libqdevice",
     "qnetd",
     "qdevice",
     "qnetd-tool",
     "qdevice-tool",
-    "tool-common",
+    "crates/cli",
     "net-certutil",
+    "mail-hook",
+    "crates/corosync",
+    "crates/health",
+    "crates/pki",
+    "crates/system",
 ];
 
 /// Fails with one line per circular dependency.

@@ -6,7 +6,14 @@ use crate::sizes::is_test;
 use crate::source::Source;
 use std::path::Path;
 
-const CRATES: [&str; 4] = ["net-certutil", "qdevice-tool", "qnetd-tool", "tool-common"];
+const CRATES: [&str; 6] = [
+    "crates/pki/src/node",
+    "crates/pki/src/server",
+    "net-certutil",
+    "qdevice-tool",
+    "qnetd-tool",
+    "crates/cli",
+];
 
 /// Fails if a line has the label of a fix. Only tests may have it, in the output that they expect.
 pub(crate) fn check(root: &Path) -> Outcome {
@@ -19,7 +26,7 @@ pub(crate) fn check(root: &Path) -> Outcome {
         for (number, line) in (1..).zip(files::read(&path)?.lines()) {
             if line.contains("Fix: ") && !Source::read(&path, "crate")?.is_test_line(number) {
                 wrong.push(format!(
-                    "{}:{number}: a text contains a fix; use tool_common::problem instead",
+                    "{}:{number}: a text contains a fix; use qdevice_system::problem instead",
                     file.display()
                 ));
             }

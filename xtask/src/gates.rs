@@ -5,8 +5,8 @@ mod tests;
 
 use crate::run::{self, Outcome, fail_if_any, step};
 use crate::{
-    circles, contents, dependencies, fixes, layers, machine, packaging, scripts, sizes, skips,
-    take_back, version, widths,
+    circles, contents, dependencies, fixes, layers, machine, packaging, pure, scripts, sizes,
+    skips, take_back, version, widths,
 };
 use std::path::Path;
 use std::process::Command;
@@ -35,6 +35,7 @@ const OF_SOURCES: &[Gate] = &[
     gate("workflows", &["actionlint"], workflows),
     gate("take-back patches", &["patch"], take_back::check),
     gate("layers", &[], layers::check),
+    gate("pure crates", &[], pure::check),
     gate("files in circles", &[], circles::check),
     gate("file sizes", &[], sizes::check),
     gate("width of comments", &[], widths::check),
@@ -54,7 +55,6 @@ const OF_SOURCES: &[Gate] = &[
 
 /// The gates that compile the workspace.
 const OF_BUILDS: &[Gate] = &[
-    gate("core builds without features", &[], pure_core),
     gate("lints", &[env!("CARGO"), "clippy"], clippy),
     gate("documentation", &[], documentation),
 ];
@@ -97,11 +97,6 @@ fn workflows(root: &Path) -> Outcome {
     let mut actionlint = Command::new("actionlint");
     actionlint.current_dir(root);
     run::status_of(actionlint, "actionlint")
-}
-
-fn pure_core(root: &Path) -> Outcome {
-    let package = ["-p", "libqdevice", "--no-default-features"];
-    run::cargo_tool(root, "check", &[&["-q", "--locked"], &package[..]].concat())
 }
 
 fn clippy(root: &Path) -> Outcome {

@@ -1,4 +1,4 @@
-//! Checks which modules of libqdevice use each other. ARCHITECTURE.md has the diagram.
+//! Checks which modules of libqdevice use each other. Cargo enforces the layers of the crates.
 
 use crate::files;
 use crate::run::{Outcome, fail_if_any};
@@ -8,41 +8,14 @@ use std::path::Path;
 const FOLDER: &str = "libqdevice/src";
 
 /// Each module and the modules it may use, also in its tests.
-const LAYERS: [(&str, &[&str]); 15] = [
+const LAYERS: [(&str, &[&str]); 7] = [
     ("base", &[]),
     ("wire", &["base"]),
     ("vote", &["base"]),
     ("settings", &["base"]),
-    ("corosync_conf", &["base"]),
-    ("ipc", &["base"]),
-    ("report", &["corosync_conf", "base", "vote"]),
-    ("forecast", &["base", "vote", "report"]),
+    ("report", &["base", "vote"]),
     ("server", &["base", "wire", "vote", "settings", "report"]),
-    (
-        "client",
-        &[
-            "base",
-            "wire",
-            "vote",
-            "settings",
-            "corosync_conf",
-            "report",
-        ],
-    ),
-    (
-        "events",
-        &["base", "wire", "vote", "report", "server", "client"],
-    ),
-    ("certs", &["base"]),
-    (
-        "io",
-        &["base", "wire", "report", "ipc", "settings", "corosync_conf"],
-    ),
-    ("tls", &["base", "wire", "events", "report", "io", "certs"]),
-    (
-        "notify",
-        &["base", "events", "report", "ipc", "settings", "io"],
-    ),
+    ("client", &["base", "wire", "vote", "settings", "report"]),
 ];
 
 /// Fails if a module uses another module that `LAYERS` does not allow. The error lists each use.
@@ -57,7 +30,7 @@ pub(crate) fn check(root: &Path) -> Outcome {
         let shown = format!("{FOLDER}/{}", file.display());
         let Some((_, allowed)) = LAYERS.iter().find(|(name, _)| *name == layer) else {
             wrong.push(format!(
-                "{shown}: {layer} is in no layer. Fix: add it to xtask/src/layers.rs and ARCHITECTURE.md"
+                "{shown}: {layer} is in no layer. Fix: add it to xtask/src/layers.rs and libqdevice/src/lib.rs"
             ));
             continue;
         };
@@ -75,9 +48,5 @@ pub(crate) fn check(root: &Path) -> Outcome {
 
 /// Returns `wire` for `libqdevice::wire::Message`. `None` for the crate itself.
 fn layer_of(path: &str) -> Option<&str> {
-    match path.split("::").nth(1)? {
-        // `#[macro_export]` puts this macro at the top of the crate.
-        "tell" => Some("io"),
-        layer => Some(layer),
-    }
+    path.split("::").nth(1)
 }

@@ -16,6 +16,7 @@ mod machine;
 mod nightly;
 mod oldest_rust;
 mod packaging;
+mod pure;
 mod quick;
 mod run;
 mod sbom;

@@ -22,13 +22,13 @@ const TEST_TOOLS: &[&str] = &[
 /// that the scenarios start.
 const PROGRAMS: &[&str] = &[
     "captured_frames",
+    "certificates",
     "command_line",
     "daemon",
     "decisions",
+    "failover",
     "interrupted",
     "log_wording",
-    "loopback",
-    "programs",
     "same_as_c",
     "sample",
 ];

@@ -7,10 +7,10 @@
 use anyhow::{Result, bail};
 use clap::Parser;
 use libqdevice::base::{TlsSupport, Vote};
-use libqdevice::certs::{Identity, SERVER_NICKNAME, Side};
 use libqdevice::wire::{Deframer, InitReply, Message, NodeListKind, NodeListReply, PreInitReply};
 use mio::net::{TcpListener, TcpStream};
 use mio::{Events, Interest, Poll, Token};
+use qdevice_pki::certs::{Identity, SERVER_NICKNAME, Side};
 use rustix::net::{AddressFamily, SocketFlags, SocketType, sockopt};
 use rustls::pki_types::PrivateKeyDer;
 use rustls::server::WebPkiClientVerifier;

@@ -2,7 +2,7 @@
 
 use anyhow::{Context as _, Result};
 use chrono::Utc;
-use libqdevice::certs::{
+use qdevice_pki::certs::{
     AUTHORITY_NICKNAME, Access, Authority, CLUSTER_NICKNAME, CertifiedName, Credential, Database,
     KeyKind, Request, Side, fingerprint, generate_key,
 };

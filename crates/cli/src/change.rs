@@ -13,13 +13,13 @@
 //! }
 //! ```
 
-use crate::answer::Failed;
-use crate::cli::{Context, Format};
-use crate::problem::Problem;
+use crate::cli::Context;
 use crate::tool::{Exit, print, print_json};
 use anyhow::Context as _;
-use libqdevice::io::clock;
 use libqdevice::report::Heading;
+use qdevice_system::answer::Failed;
+use qdevice_system::problem::Problem;
+use qdevice_system::{Format, clock};
 use serde::Serialize;
 use serde_json::{Map, Value};
 use std::io::{self, IsTerminal as _, Write as _};

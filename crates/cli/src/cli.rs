@@ -3,13 +3,14 @@
 //! clap parses subcommands. [`command_line`] parses a command line that
 //! starts with an option instead, such as `-s` of the C tools.
 
-use crate::answer::Source;
 use crate::command_line::{self, Invocation, Operation};
 use crate::tool::{Exit, Tool};
 use clap::builder::styling::{AnsiColor, Styles};
 use clap::error::{ContextKind, ContextValue};
 use clap::{Arg, ArgAction, ArgMatches, Args, FromArgMatches as _, Subcommand, ValueHint};
-use libqdevice::io::options::BadOption;
+use qdevice_system::Format;
+use qdevice_system::answer::Source;
+use qdevice_system::options::BadOption;
 use std::ffi::OsString;
 use std::io::{self, IsTerminal as _};
 use std::ops::ControlFlow;
@@ -48,13 +49,6 @@ impl Context {
     pub fn daemon(&self) -> Source<'_> {
         Source::at(&self.socket)
     }
-}
-
-/// Format of the output.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Format {
-    Text,
-    Json,
 }
 
 #[derive(Debug, Args)]

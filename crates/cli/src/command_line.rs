@@ -2,15 +2,15 @@
 //!
 //! A new operation is a subcommand: see [`cli`](crate::cli).
 
-use crate::answer::TextRequest;
 use crate::metrics_output::{MetricsOutput, loopback};
-use crate::problem::{Problem, fix_sentence};
 use libqdevice::base::Verbosity;
-use libqdevice::io::help_options;
-use libqdevice::io::options::{
+use qdevice_system::answer::TextRequest;
+use qdevice_system::help_options;
+use qdevice_system::ipc::Command;
+use qdevice_system::options::{
     BadOption, Given, flag, parse_with_operands, unexpected, valued, valued_word, word,
 };
-use libqdevice::ipc::Command;
+use qdevice_system::problem::{Problem, fix_sentence};
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt as _;
 use std::path::PathBuf;
@@ -153,7 +153,7 @@ fn check_one_operation(operations: &[&Given]) -> Result<(), UsageError> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use libqdevice::io::options::program;
+    use qdevice_system::options::program;
 
     fn invocation(line: &str) -> Result<Invocation, UsageError> {
         let letters = [flag("s", ""), flag("l", ""), valued("c", "", "")];

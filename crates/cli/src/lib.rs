@@ -4,23 +4,15 @@
 //! For the options of the C tools, output and exit codes are the same as theirs. Most other
 //! commands need a daemon that supports JSON, which the C daemons do not.
 
-pub mod address;
-pub mod answer;
 pub mod change;
 pub mod cli;
 pub mod command_line;
-pub mod deadline;
 pub mod doctor;
-pub mod firewall;
 pub mod metrics;
 pub mod metrics_output;
-pub mod problem;
-pub mod program;
 pub mod screen;
-pub mod secret_output;
 pub mod service;
 pub mod shutdown;
-pub mod supervisor;
 pub mod table;
 pub mod tool;
 pub mod watch;

@@ -1,6 +1,6 @@
 //! Where metrics go, for both kinds of command line.
 
-use crate::problem::Problem;
+use qdevice_system::problem::Problem;
 use std::net::SocketAddr;
 
 /// Where the metrics go.

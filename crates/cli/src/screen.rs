@@ -1,4 +1,4 @@
-use libqdevice::report::checks::Severity;
+use libqdevice::report::Severity;
 use std::ffi::OsString;
 use std::io::{self, IsTerminal as _};
 

@@ -3,11 +3,11 @@
 //! `stop`, `enable` and `disable` report a step only if they have something to do.
 
 use crate::change::Change;
-use anyhow::{Context as _, Result, bail};
+use anyhow::{Context as _, Result};
+use qdevice_system::program::{output_of, run_without_input as run};
+use qdevice_system::supervisor::has_systemd;
 use std::fs;
 use std::io::ErrorKind;
-use std::path::Path;
-use std::process::Output;
 
 /// When a service starts, compared with another one that it needs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -186,32 +186,6 @@ impl Service {
             output_of("update-rc.d", &[self.0, verb]).map(drop)
         }
     }
-}
-
-/// Whether systemd manages this machine. [`sd_booted(3)`]
-pub(crate) fn has_systemd() -> bool {
-    Path::new("/run/systemd/system").is_dir()
-}
-
-/// Runs a program of the system that must succeed, and returns its output.
-pub fn output_of(program: &str, args: &[&str]) -> Result<String> {
-    let output = run(program, args)?;
-    let stdout = String::from_utf8_lossy(&output.stdout).into_owned();
-    if !output.status.success() {
-        let text = stdout + &String::from_utf8_lossy(&output.stderr);
-        let words: Vec<&str> = text.split_whitespace().collect();
-        let command = [&[program], args].concat().join(" ");
-        bail!(
-            "{command} failed with {}: {}",
-            output.status,
-            words.join(" ")
-        );
-    }
-    Ok(stdout)
-}
-
-fn run(program: &str, args: &[&str]) -> Result<Output> {
-    crate::program::run(program, args, &[]).with_context(|| format!("Cannot run {program}"))
 }
 
 const RUNLEVEL: &str = "/etc/rc2.d";

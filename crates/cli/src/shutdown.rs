@@ -1,11 +1,11 @@
 //! The command `shutdown` of both tools.
 
-use crate::answer::{Failed, TextRequest};
 use crate::change::{self, ChangeOptions};
 use crate::cli::Context;
 use crate::tool::Exit;
-use libqdevice::io::ipc_client::connect;
-use libqdevice::ipc::Command;
+use qdevice_system::answer::{Failed, TextRequest};
+use qdevice_system::ipc::Command;
+use qdevice_system::ipc_client::connect;
 
 /// Asks the daemon to end. `danger` says what the clusters lose by that.
 pub fn run(context: &Context, options: ChangeOptions, danger: &str) -> Exit {

@@ -1,11 +1,11 @@
 //! Error messages and exit codes of a tool.
 
-use crate::answer::{Failed, Source, TextRequest};
-use libqdevice::io::help_hint;
-use libqdevice::io::ipc_client::{AskError, ask, connect};
-use libqdevice::io::os_error::Plain;
-use libqdevice::ipc::Status;
-use libqdevice::report::checks;
+use libqdevice::report::Severity;
+use qdevice_system::answer::{Failed, Source, TextRequest};
+use qdevice_system::help_hint;
+use qdevice_system::ipc::Status;
+use qdevice_system::ipc_client::{AskError, ask, connect};
+use qdevice_system::os_error::Plain;
 use serde::Serialize;
 use std::fmt::Display;
 use std::io::{self, Write};
@@ -37,7 +37,7 @@ pub enum Exit {
     /// `wait` timed out.
     Missing,
     /// Highest severity that `doctor` found.
-    Found(checks::Severity),
+    Found(Severity),
 }
 
 impl Tool {

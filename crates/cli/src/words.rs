@@ -5,7 +5,7 @@ use libqdevice::base::{
 use libqdevice::report::{ClusterReport, LinkFailure, Moment, VoteChange};
 use libqdevice::vote::Finding;
 
-pub use libqdevice::report::phrases::{nodes, sentence, verb};
+pub use libqdevice::base::phrases::{nodes, sentence, verb};
 
 /// Formats the cell of a node in a table: `1 db1`. Omits the domain, because tables are narrow.
 pub fn cell(id: NodeId, name: Option<&NodeName>) -> String {
@@ -53,13 +53,6 @@ pub fn why(change: &VoteChange) -> &'static str {
         (VoteReason::ServerDecision, _) => "the arbiter has not chosen this node's partition",
         (reason, _) => reason.clause(),
     }
-}
-
-/// Formats the address of a client. An IPv4 client of an IPv6 socket has an IPv4 address.
-pub fn address(text: &str) -> &str {
-    text.strip_prefix("::ffff:")
-        .filter(|rest| rest.contains('.'))
-        .unwrap_or(text)
 }
 
 pub const fn vote(vote: Vote) -> &'static str {
@@ -175,14 +168,6 @@ mod tests {
         let ended = json!({"name": "a", "pass": false, "end": "later", "status": null, "signal": null, "error": null,
             "took_ms": 1, "stderr": []});
         assert!(from_value::<CommandResult>(ended).is_ok());
-    }
-
-    #[test]
-    fn mapped_addresses_are_ipv4() {
-        assert_eq!(address("::ffff:10.0.0.1:40001"), "10.0.0.1:40001");
-        for other in ["10.0.0.1", "2001:db8::1", "::ffff:1:2"] {
-            assert_eq!(address(other), other);
-        }
     }
 
     #[test]

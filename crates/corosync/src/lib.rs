@@ -1,4 +1,4 @@
-//! Interface to the local corosync.
+//! The node's calls into the local corosync: votequorum, cmap and the process group.
 //!
 //! [`Corosync`] is the trait the daemon uses, [`Library`] its real implementation. Tests use a
 //! fake.
@@ -7,10 +7,12 @@ mod error;
 #[expect(unsafe_code, reason = "the libraries of corosync are C")]
 pub mod ffi;
 mod library;
+mod quorum_view;
 
 pub use error::CsError;
 pub use libqdevice::client::MasterWins;
 pub use library::Library;
+pub use quorum_view::quorum_view;
 
 use ffi::{ConnectFault, LoadFault};
 use libqdevice::base::{NodeId, NodeList, Quorate, RingId};

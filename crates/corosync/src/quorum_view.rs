@@ -1,7 +1,7 @@
 //! Quorum state for `corosync-qdevice-tool`, as `corosync-quorumtool -s` shows it.
 
-use crate::corosync::ffi::{Cmap, ConnectFault, Info, Votequorum};
-use crate::corosync::{CsError, Event};
+use crate::ffi::{Cmap, ConnectFault, Info, Votequorum};
+use crate::{CsError, Event};
 use libqdevice::base::{NodeId, NodeList};
 use libqdevice::client::CmapValue;
 use libqdevice::report::{Heading, QuorumView, VoterReport};

@@ -1,8 +1,9 @@
 //! Results of checks: output of `doctor` of the tools and `--check` of the node's certificate
 //! program.
 
-use super::code::Code;
 use super::fix::{Fix, IntoFix};
+use libqdevice::report::Code;
+use libqdevice::report::{ReportedFinding, Severity};
 use serde::{Deserialize, Serialize};
 use std::fmt::Write;
 
@@ -17,18 +18,6 @@ pub struct Finding {
     /// The suggested fix; `null` if there is no problem.
     #[cfg_attr(feature = "schema", schemars(with = "Option<String>"))]
     pub remedy: Option<Fix>,
-}
-
-/// Severity of a finding. The number is the exit status, as in monitoring plugins.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-#[serde(rename_all = "lowercase")]
-pub enum Severity {
-    Ok = 0,
-    /// Works, but not reliably, not securely or not for long.
-    Warning = 1,
-    /// Does not work.
-    Error = 2,
 }
 
 impl Finding {
@@ -55,6 +44,28 @@ impl Finding {
         Self {
             severity: Severity::Error,
             ..Self::warning(code, text, remedy)
+        }
+    }
+}
+
+impl From<Finding> for ReportedFinding {
+    fn from(finding: Finding) -> Self {
+        Self {
+            severity: finding.severity,
+            code: finding.code,
+            text: finding.text,
+            remedy: finding.remedy.map(String::from),
+        }
+    }
+}
+
+impl From<ReportedFinding> for Finding {
+    fn from(finding: ReportedFinding) -> Self {
+        Self {
+            severity: finding.severity,
+            code: finding.code,
+            text: finding.text,
+            remedy: finding.remedy.map(Fix::from),
         }
     }
 }

@@ -1,8 +1,8 @@
 //! Fixes as data. A program reviews their steps, and people read their text.
 
-use super::phrases::{nodes, verb};
-use crate::base::{Algorithm, NodeId, NodeNames, shell_word};
-use crate::corosync_conf::Remedy;
+use crate::remedy::Remedy;
+use libqdevice::base::phrases::{nodes, verb};
+use libqdevice::base::{Algorithm, NodeId, NodeNames, shell_word};
 use serde::{Deserialize, Serialize};
 use std::fmt::{self, Display};
 use std::ops::Deref;

@@ -1,7 +1,7 @@
 //! The problems that a daemon tracks.
 
-use super::{HealthLevel, HealthState};
-use crate::base::NodeId;
+use libqdevice::base::NodeId;
+use libqdevice::report::{HealthLevel, HealthState};
 use serde::{Deserialize, Serialize};
 
 /// A problem with its subject. Messages list problems in this order, and stored files have these

@@ -1,7 +1,7 @@
 //! Addresses in the reports of the server, and those of this machine.
 
-use libqdevice::io::interface_addresses;
-use libqdevice::report::phrases::with_port;
+use crate::interface_addresses;
+use libqdevice::base::phrases::with_port;
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv6Addr, UdpSocket};
 
@@ -17,9 +17,16 @@ pub fn ip(endpoint: &str) -> Option<IpAddr> {
     Some(address.to_canonical())
 }
 
+/// Formats the address of a client. An IPv4 client of an IPv6 socket has an IPv4 address.
+pub fn unmapped(text: &str) -> &str {
+    text.strip_prefix("::ffff:")
+        .filter(|rest| rest.contains('.'))
+        .unwrap_or(text)
+}
+
 /// Formats `host:port` of a report for people.
 pub fn shown(endpoint: &str) -> String {
-    match split(crate::words::address(endpoint)) {
+    match split(unmapped(endpoint)) {
         Some((host, port)) => with_port(host, port),
         None => endpoint.to_owned(),
     }
@@ -91,6 +98,14 @@ impl Family {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn mapped_addresses_are_ipv4() {
+        assert_eq!(unmapped("::ffff:10.0.0.1:40001"), "10.0.0.1:40001");
+        for other in ["10.0.0.1", "2001:db8::1", "::ffff:1:2"] {
+            assert_eq!(unmapped(other), other);
+        }
+    }
 
     #[test]
     fn only_ipv6_addresses_get_brackets() {

@@ -1,10 +1,10 @@
 //! Asks a daemon on its local socket.
 
 use crate::deadline::{time_left, within};
+use crate::ipc::{Command, NotSendable, QnetdJson, RequestError, Status, command_line};
+use crate::ipc_client::{AskError, ask, connect};
 use crate::problem::Problem;
 use libqdevice::base::{Millis, Verbosity, shell_word};
-use libqdevice::io::ipc_client::{AskError, ask, connect};
-use libqdevice::ipc::{Command, NotSendable, QnetdJson, RequestError, Status, command_line};
 use rustix::net::sockopt::socket_peercred;
 use rustix::net::{AddressFamily, SocketAddrUnix, SocketFlags, SocketType, UCred, socket_with};
 use serde::de::DeserializeOwned;
@@ -36,7 +36,7 @@ impl TextRequest {
         }
     }
 
-    pub(crate) fn line(&self) -> Result<Vec<u8>, NotSendable> {
+    pub fn line(&self) -> Result<Vec<u8>, NotSendable> {
         command_line(
             self.command,
             self.verbosity,
@@ -76,7 +76,7 @@ pub enum Failed {
     NotRead(serde_json::Error),
 }
 
-pub(crate) fn no_cluster(choice: &str) -> Problem {
+pub fn no_cluster(choice: &str) -> Problem {
     Problem::by_hand("Cluster name missing", format!("add -c NAME{choice}"))
 }
 

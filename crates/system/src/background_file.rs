@@ -8,7 +8,7 @@ use super::durable;
 use super::log::tell;
 use super::os_error::Numbered;
 use super::stored_file::{self, PRIVATE};
-use crate::base::StoredFault;
+use libqdevice::base::StoredFault;
 use serde::Serialize;
 use std::io::{self, Write as _};
 use std::mem::replace;

@@ -3,17 +3,16 @@
 //! Deadlines use a clock that also runs while the system is suspended. So a node notices at once on
 //! resume that the server may have given its vote to other nodes.
 
-use crate::base::Time;
-use crate::report::{Heading, Moment};
 use chrono::{DateTime, Local, TimeDelta, Utc};
+use libqdevice::base::Time;
+use libqdevice::report::{Heading, Moment};
 use rustix::time::{
     ClockId, Itimerspec, TimerfdClockId, TimerfdFlags, TimerfdTimerFlags, Timespec, clock_gettime,
     timerfd_create, timerfd_settime,
 };
-use std::future;
-use std::io;
 use std::os::fd::OwnedFd;
 use std::time::SystemTime;
+use std::{future, io};
 use tokio::io::unix::AsyncFd;
 
 /// Returns the time since boot, including suspend.
@@ -137,7 +136,7 @@ impl Alarm {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::base::Millis;
+    use libqdevice::base::Millis;
 
     #[tokio::test]
     async fn alarm_fires_at_deadline() {

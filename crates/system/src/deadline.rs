@@ -4,8 +4,8 @@
 //! its thread asks, and to the questions that those ask in turn. Outside of `within`, a question
 //! waits for its answer.
 
+use crate::clock;
 use libqdevice::base::{Millis, Time};
-use libqdevice::io::clock;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::mpsc::{self, Receiver};

@@ -1,6 +1,6 @@
 //! Message framing over a byte stream, with a send queue.
 
-use crate::wire::{Deframer, Malformed, Message};
+use libqdevice::wire::{Deframer, Malformed, Message};
 use std::collections::VecDeque;
 use std::future::poll_fn;
 use std::io;
@@ -341,7 +341,7 @@ const BATCH: usize = 16_384;
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::wire::Echo;
+    use libqdevice::wire::Echo;
     use tokio::io::{AsyncReadExt, AsyncWriteExt, duplex};
 
     fn echo(seq: u32) -> Message {

@@ -90,7 +90,7 @@ fn usage(option: &Arg) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::io::options::{program, valued};
+    use crate::options::{program, valued};
 
     #[test]
     fn help_groups_options_by_heading() {

@@ -3,8 +3,8 @@
 //! The C programs handle one option after the other, and stop at the first invalid one or at `-h`.
 //! clap checks the whole command line first, so it is used only for completions and manual pages.
 
-use crate::base::shell_word;
 use clap::{Arg, ArgAction, Command};
+use libqdevice::base::shell_word;
 use std::ffi::{OsStr, OsString};
 use std::iter::Peekable;
 use std::os::unix::ffi::OsStrExt as _;

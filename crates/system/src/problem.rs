@@ -1,6 +1,6 @@
 //! The error of the tools and the certificate programs: a reason with its fix.
 
-use libqdevice::report::fix::{Fix, Step};
+use qdevice_health::fix::{Fix, Step};
 use std::fmt::Display;
 
 /// An error or a warning, and what the administrator can do about it.

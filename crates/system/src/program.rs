@@ -5,6 +5,7 @@
 //! again before it has ended.
 
 use crate::deadline::{ask, time_left};
+use anyhow::{Context as _, bail};
 use rustix::fs::{FlockOperation, MemfdFlags, flock, memfd_create};
 use rustix::io::Errno;
 use std::env;
@@ -44,6 +45,28 @@ pub fn run(program: &str, args: &[&str], input: &[u8]) -> io::Result<Output> {
     ask(&line, move || output(command, lock))
         .answer()
         .map_err(|late| io::Error::new(io::ErrorKind::TimedOut, late))?
+}
+
+/// Runs a program of the system that must succeed, and returns its output.
+pub fn output_of(program: &str, args: &[&str]) -> anyhow::Result<String> {
+    let output = run_without_input(program, args)?;
+    let stdout = String::from_utf8_lossy(&output.stdout).into_owned();
+    if !output.status.success() {
+        let text = stdout + &String::from_utf8_lossy(&output.stderr);
+        let words: Vec<&str> = text.split_whitespace().collect();
+        let command = [&[program], args].concat().join(" ");
+        bail!(
+            "{command} failed with {}: {}",
+            output.status,
+            words.join(" ")
+        );
+    }
+    Ok(stdout)
+}
+
+/// Runs a program of the system, whatever its exit status.
+pub fn run_without_input(program: &str, args: &[&str]) -> anyhow::Result<Output> {
+    run(program, args, &[]).with_context(|| format!("Cannot run {program}"))
 }
 
 fn stdin_with(input: &[u8]) -> io::Result<Stdio> {

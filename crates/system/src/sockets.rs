@@ -2,9 +2,9 @@
 
 use super::log::{counted, tell_of};
 use super::os_error::Numbered;
-use crate::base::{Facts, Level, Millis, vote_times};
-use crate::settings::{Group, SettingsError};
-use crate::wire::Message;
+use libqdevice::base::{Facts, Level, Millis, vote_times};
+use libqdevice::settings::{Group, SettingsError};
+use libqdevice::wire::Message;
 use nix::errno::Errno;
 use nix::sys::socket::setsockopt;
 use rustix::net::sockopt;

@@ -1,7 +1,6 @@
 //! The words of advice that starts or stops a daemon. The image of the server has no service
 //! manager.
 
-use crate::service::has_systemd;
 use libqdevice::base::shell_word;
 use std::path::Path;
 
@@ -65,6 +64,11 @@ impl Supervisor {
             Self::Container => self.command("logs", daemon),
         }
     }
+}
+
+/// Whether systemd manages this machine. [`sd_booted(3)`]
+pub fn has_systemd() -> bool {
+    Path::new("/run/systemd/system").is_dir()
 }
 
 /// Returns the program that runs this container. Only podman creates that file.

@@ -1,8 +1,8 @@
 //! Notifications for the service manager. Without a service manager, nothing is sent.
 
-use crate::base::{Millis, Time};
-use crate::io::clock;
-use crate::io::log::tell;
+use crate::clock;
+use crate::log::tell;
+use libqdevice::base::{Millis, Time};
 use sd_notify::{NotifyState, watchdog_enabled};
 use std::ffi::OsStr;
 use std::future::pending;

@@ -20,6 +20,7 @@ mod names;
 mod node;
 mod node_names;
 mod node_profile;
+pub mod phrases;
 mod protection;
 mod ring;
 mod server_identity;

@@ -28,7 +28,7 @@ pub fn with_port(host: &str, port: u16) -> String {
 }
 
 /// Returns the longest start of a text that has at most `limit` bytes.
-pub(crate) fn prefix(text: &str, limit: usize) -> &str {
+pub fn prefix(text: &str, limit: usize) -> &str {
     (0..=limit.min(text.len()))
         .rev()
         .find_map(|end| text.get(..end))

@@ -2,8 +2,8 @@
 //! nodes cannot show.
 
 use super::Moment;
-use super::checks::Finding;
-use crate::base::{ClusterName, shell_command};
+use super::ReportedFinding;
+use crate::base::ClusterName;
 use serde::{Deserialize, Serialize};
 
 /// Cluster that has used this server, and has no connected node now.
@@ -37,7 +37,7 @@ pub struct UnstableCluster {
     /// Name in hexadecimal, if it is not UTF-8.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub name_hex: Option<String>,
-    pub finding: Finding,
+    pub finding: ReportedFinding,
 }
 
 impl LostCluster {
@@ -53,30 +53,3 @@ impl UnstableCluster {
         ClusterName::of_text(&self.name, self.name_hex.as_deref())
     }
 }
-
-/// Returns what to do about a lost cluster.
-pub fn lost_cluster_fix(name: &ClusterName) -> String {
-    format!(
-        "check the nodes now, and the network between them and this arbiter. {}",
-        if_retired(name)
-    )
-}
-
-/// Returns what to do about a cluster whose last node has stopped its daemon cleanly.
-pub fn stopped_cluster_fix(name: &ClusterName) -> String {
-    format!(
-        "if this is not planned, start the cluster on its nodes. {}",
-        if_retired(name)
-    )
-}
-
-fn if_retired(name: &ClusterName) -> String {
-    format!(
-        "If you are sure that the cluster will not use this arbiter again, run {}",
-        shell_command("corosync-qnetd-tool forget", &[name.to_text().0])
-    )
-}
-
-/// Fix for nodes that reach the server, but are rejected.
-pub const REJECTION_FIX: &str = "run corosync-qnetd-tool doctor to see why the nodes are rejected. The usual causes are a wrong clock, \
-    a changed tls setting, and a revoked or expired certificate";

@@ -1,6 +1,7 @@
-use super::checks::Finding;
+use super::ReportedFinding;
+use super::ReportedHealth;
 use super::heuristics::HeuristicsReport;
-use super::{Certificate, ConfiguredNode, ForcedReport, Heading, Health, Moment};
+use super::{Certificate, ConfiguredNode, ForcedReport, Heading, Moment};
 use crate::base::words::words;
 use crate::base::{
     AboutNode, Algorithm, Millis, NodeId, NodeNames, NodeState, Protection, RingId, TieBreaker,
@@ -19,10 +20,10 @@ pub struct DeviceReport {
     pub cluster: String,
     /// Most urgent problem of this node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub health: Option<Health>,
+    pub health: Option<ReportedHealth>,
     /// Warning about the problems that keep returning, whether or not they are present now.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub unstable: Option<Finding>,
+    pub unstable: Option<ReportedFinding>,
     /// Absent nodes that have shut down cleanly.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub shut_down: Vec<NodeId>,
@@ -225,7 +226,7 @@ impl DeviceReport {
     }
 
     /// Whether the arbiters can tell this node at present which other nodes are connected.
-    pub(crate) fn hears_arbiters(&self) -> bool {
+    pub fn hears_arbiters(&self) -> bool {
         let is_silent = |one: &BackingServer| {
             one.link.connected_at_ms.is_some() && one.link.has_missed_echo(self.heading.at_ms)
         };
@@ -273,7 +274,7 @@ pub struct BackingServer {
 
 impl BackingServer {
     /// Whether the server has answered the last failed attempt to connect.
-    pub(crate) fn rejects_node(&self) -> bool {
+    pub fn rejects_node(&self) -> bool {
         self.failure_cause()
             .is_some_and(|cause| cause != FailureCause::VoteReleased)
     }
@@ -396,7 +397,7 @@ pub struct LinkFailure {
 
 impl LinkFailure {
     /// Returns the text without the fix that it may end with.
-    pub(crate) fn reason(&self) -> &str {
+    pub fn reason(&self) -> &str {
         let reason = self.text.split(". Fix: ").next().unwrap_or_default();
         reason.trim_end_matches('.')
     }

@@ -1,7 +1,7 @@
 //! The vote that an administrator forces with `corosync-qdevice-tool force-quorum`.
 
 use super::Moment;
-use super::health::STILL_JOINING;
+use super::take_over::STILL_JOINING;
 use crate::base::words::words;
 use crate::base::{Vote, VoteReason};
 use serde::{Deserialize, Serialize};

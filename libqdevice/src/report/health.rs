@@ -1,33 +1,40 @@
-//! Health of a node: one state, its cause and its fix.
+//! The words for the health of a node or cluster, and the form in which a report carries a finding.
 
-use super::checks::{Finding, Severity};
+use super::Code;
 use crate::base::words::words;
 use serde::{Deserialize, Serialize};
-use std::fmt;
 
-/// Most urgent problem of a node. Every output shows this, and draws no conclusions of its own.
+/// Most urgent problem of a node, as its daemon has worded it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-pub struct Health {
+pub struct ReportedHealth {
     pub state: HealthState,
-    /// Severity, cause and fix. The English texts may change.
     #[serde(flatten)]
-    pub finding: Finding,
+    pub finding: ReportedFinding,
 }
 
-impl Health {
-    pub fn is_ok(&self) -> bool {
-        self.finding.severity == Severity::Ok
-    }
+/// Result of a check, as a daemon has worded it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct ReportedFinding {
+    pub severity: Severity,
+    pub code: Code,
+    /// An English sentence whose wording may change.
+    pub text: String,
+    /// The suggested fix; `None` if there is no problem.
+    pub remedy: Option<String>,
 }
 
-/// Line of the log.
-impl fmt::Display for Health {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.finding.text)?;
-        let mut remedy = self.finding.remedy.iter();
-        remedy.try_for_each(|remedy| write!(f, ". Fix: {remedy}"))
-    }
+/// Severity of a finding. The number is the exit status, as in monitoring plugins.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(rename_all = "lowercase")]
+pub enum Severity {
+    Ok = 0,
+    /// Works, but not reliably, not securely or not for long.
+    Warning = 1,
+    /// Does not work.
+    Error = 2,
 }
 
 words! {
@@ -96,44 +103,3 @@ words! {
         Gone = "gone";
     }
 }
-
-/// Level of health, and its cause.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Condition {
-    pub level: HealthLevel,
-    pub cause: HealthState,
-    /// The cause in English.
-    pub text: String,
-}
-
-/// Reason why a node does not take over. `Display` is the reply to the administrator.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum NoTakeOver {
-    #[error(
-        "Nothing to take over: this node is already using {0}. If you have changed corosync.conf, run corosync-cfgtool -R and \
-         restart corosync-qdevice first"
-    )]
-    Unnecessary(String),
-    #[error(
-        "{nodes} can still reach {arbiters}. Stop corosync-qnetd there first, or wait until all nodes are up, at which point \
-         they will switch arbiters automatically"
-    )]
-    OldArbiter { nodes: String, arbiters: String },
-    #[error("This node is not connected to {0}. Run corosync-qdevice-tool doctor to find out why")]
-    NotConnected(String),
-    #[error(
-        "This node can still see {0}, which has a different cluster_name. Set the same cluster_name in corosync.conf on all nodes"
-    )]
-    OtherName(String),
-    #[error(
-        "The name of a new arbiter resolves to different machines on {0} and on this node, so a split could leave both halves \
-         quorate. Run corosync-qdevice-tool doctor for advice"
-    )]
-    OtherServer(String),
-    #[error("{STILL_JOINING}")]
-    Joining,
-}
-
-/// Reply to an order that a node cannot follow while it waits after `join`.
-pub(super) const STILL_JOINING: &str = "The device will not vote until all nodes have joined. Fix: run corosync-qdevice-tool \
-    join TOKEN on the other nodes. If they are powered off, run corosync-qdevice-tool join --take-over here";

@@ -1,6 +1,6 @@
 use clap::builder::PossibleValuesParser;
 use clap::{Arg, ArgAction, Command, ValueHint};
-use libqdevice::certs::KeyKind;
+use qdevice_pki::certs::KeyKind;
 
 /// Placeholder for the cluster names that the running server knows.
 pub const CLUSTERS: &str = "@CLUSTERS@";
@@ -13,8 +13,8 @@ pub(crate) const NODES: &str = "@NODES@";
 #[must_use]
 pub fn programs() -> Vec<Command> {
     vec![
-        qnetd::command(),
-        corosync_qdevice::cli::command(),
+        qdevice_system::daemon_options::qnetd::command(),
+        qdevice_system::daemon_options::qdevice::command(),
         corosync_qnetd_tool::options(),
         corosync_qdevice_tool::options(),
         corosync_net_certutil::server_command(),

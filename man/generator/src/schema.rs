@@ -1,10 +1,11 @@
 //! The JSON schema of the tools' output, from the types of the reports.
 
-use libqdevice::events::{self, Source};
 use libqdevice::report::{
-    ClusterList, DeviceReport, Forecast, HeuristicsRun, History, Moment, QuorumView, SCHEMA,
-    ServerReport, WhatIf,
+    ClusterList, DeviceReport, HeuristicsRun, History, Moment, QuorumView, SCHEMA, ServerReport,
+    WhatIf,
 };
+use qdevice_health::events::{self, Source};
+use qdevice_health::forecast::Forecast;
 use schemars::generate::SchemaSettings;
 use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde_json::{Value, json};
@@ -37,7 +38,7 @@ pub(crate) fn text() -> String {
         .into_generator();
     let reports = [
         of_daemons(generator),
-        tool_common::schemas(generator),
+        qdevice_cli::schemas(generator),
         corosync_qnetd_tool::schemas(generator),
         corosync_qdevice_tool::schemas(generator),
     ];

@@ -1,6 +1,6 @@
 //! Tests the `--help` text of the six programs.
 
-use libqdevice::io::help;
+use qdevice_system::help;
 
 #[test]
 fn help_names_every_option() {

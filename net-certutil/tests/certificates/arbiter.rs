@@ -1,7 +1,7 @@
 //! A running server that nodes can join.
 
 use crate::host::{Host, OURS, RunResult};
-use libqdevice::corosync_conf::CorosyncConf;
+use qdevice_system::corosync_conf::CorosyncConf;
 use std::net::SocketAddr;
 use std::path::Path;
 use std::time::Duration;

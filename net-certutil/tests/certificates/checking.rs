@@ -7,7 +7,7 @@ use crate::host::{
 };
 use crate::remedies::follow;
 use chrono::{DateTime, Days, Utc};
-use libqdevice::certs::{AUTHORITY_NICKNAME, Access, Authority, Database, Request};
+use qdevice_pki::certs::{AUTHORITY_NICKNAME, Access, Authority, Database, Request};
 use std::fs;
 use test_support::servers;
 

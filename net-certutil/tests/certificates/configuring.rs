@@ -2,7 +2,7 @@
 
 use crate::arbiter::{Arbiter, WITHOUT_DEVICE, assert_accepted, join};
 use crate::host::{Host, OURS};
-use libqdevice::certs::{fingerprint, parse_certificate};
+use qdevice_pki::certs::{fingerprint, parse_certificate};
 use std::fs;
 
 #[test]

@@ -1,7 +1,7 @@
 //! Tests our commands on a database in which `crlutil` has revoked certificates.
 
 use crate::host::{Host, OURS, REQUEST, RunResult, SCRIPTS, SERVER_DB, signed};
-use libqdevice::certs::parse_certificate;
+use qdevice_pki::certs::parse_certificate;
 use std::fs;
 use test_support::skip;
 

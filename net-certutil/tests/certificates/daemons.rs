@@ -4,7 +4,7 @@
 
 use crate::host::{Host, NODE_DB, OURS, Programs, REQUEST, SCRIPTS, SERVER_DB, signed};
 use chrono::{Days, Utc};
-use libqdevice::certs::{
+use qdevice_pki::certs::{
     AUTHORITY_NICKNAME, Access, Authority, Database, SERVER_NICKNAME, parse_certificate,
 };
 use std::fs;

@@ -3,7 +3,7 @@
 
 use crate::host::{Host, NICKNAME, NODE_DB, OURS, REQUEST, SERVER_DB, enrolled};
 use chrono::Utc;
-use libqdevice::certs::{AnchorSource, Identity, Side};
+use qdevice_pki::certs::{AnchorSource, Identity, Side};
 use std::fs;
 use std::io::{BufRead as _, BufReader};
 use std::os::unix::fs::{PermissionsExt as _, chown};

@@ -1,7 +1,7 @@
 //! Simulated hosts: each has its own `/etc/corosync`, `/var/lib` and `/run` in a mount namespace.
 
 use libqdevice::report::Code;
-use libqdevice::report::checks::{self, Finding};
+use qdevice_health::checks::{self, Finding};
 use rustix::fs::StatVfsMountFlags;
 use std::collections::BTreeMap;
 use std::ffi::OsStr;

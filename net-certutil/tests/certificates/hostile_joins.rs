@@ -3,12 +3,12 @@
 use crate::arbiter::{Arbiter, join};
 use crate::host::Host;
 use libqdevice::base::hex;
-use libqdevice::certs::{
-    CertifiedName, Identity, JoinToken, KeyKind, Request, SERVER_NICKNAME, Side, generate_key,
-};
 use libqdevice::wire::{Hello, JoinMessage};
 use openssl::ssl::{Ssl, SslContext, SslMethod, SslRef, SslStream, SslVerifyMode, SslVersion};
 use openssl::x509::X509Req;
+use qdevice_pki::certs::{
+    CertifiedName, Identity, JoinToken, KeyKind, Request, SERVER_NICKNAME, Side, generate_key,
+};
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::thread;

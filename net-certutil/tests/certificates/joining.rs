@@ -3,8 +3,8 @@
 use crate::arbiter::{Arbiter, join, pause};
 use crate::daemons::{CONF, Daemons, assert_connected};
 use crate::host::{Host, OURS};
-use corosync_net_certutil::{NodeCertificates, read_token};
-use libqdevice::certs::{CLUSTER_NICKNAME, Identity, Side};
+use qdevice_pki::certs::{CLUSTER_NICKNAME, Identity, Side};
+use qdevice_pki::{NodeCertificates, read_token};
 use std::fs;
 use std::os::unix::fs::{MetadataExt as _, chown};
 use test_support::servers::CServer;
@@ -16,7 +16,7 @@ fn certificate(node: &Host) -> String {
     let dir = node.path("qdevice/net/nssdb");
     let identity = Identity::load(&dir, CLUSTER_NICKNAME, Side::Node, chrono::Utc::now());
     let own = identity.unwrap().own.unwrap();
-    libqdevice::certs::fingerprint(&own.certificate)
+    qdevice_pki::certs::fingerprint(&own.certificate)
         .unwrap()
         .to_string()
 }

@@ -1,11 +1,11 @@
 //! Kills operations at random moments. The database must stay intact, and the next run must
 //! succeed.
 //!
-//! `CERTUTIL_KILLS=50 cargo test --test programs killed` kills each operation 50 times.
+//! `CERTUTIL_KILLS=50 cargo test --test certificates killed` kills each operation 50 times.
 
 use crate::arbiter::{Arbiter, join, pause_for};
 use crate::host::{AUTHORITY, BUNDLE, Host, OURS, REQUEST, Stages, Start, signed};
-use libqdevice::certs::{
+use qdevice_pki::certs::{
     AUTHORITY_NICKNAME, Access, AnchorSource, CLUSTER_NICKNAME, Database, Identity,
     SERVER_NICKNAME, Side, Staging, random, read_deny_list,
 };

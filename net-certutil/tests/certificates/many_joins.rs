@@ -3,10 +3,10 @@
 use crate::arbiter::{Arbiter, join, pause};
 use crate::host::{Host, OURS};
 use libqdevice::base::{NodeId, NodeList, RingId, Vote};
-use libqdevice::io::clock;
 use libqdevice::wire::{
     Deframer, Init, JoinMessage, Message, NodeListKind, NodeListReport, Plain, PreInit,
 };
+use qdevice_system::clock;
 use std::io::{Read as _, Write as _};
 use std::net::{SocketAddr, TcpStream};
 use std::thread::{self, ScopedJoinHandle};

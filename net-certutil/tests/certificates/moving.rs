@@ -2,7 +2,7 @@
 
 use crate::arbiter::{Arbiter, assert_accepted, join};
 use crate::host::{Host, OURS, SERVER_DB};
-use libqdevice::certs::random;
+use qdevice_pki::certs::random;
 use std::fs;
 use std::process::Stdio;
 use std::time::{Duration, UNIX_EPOCH};

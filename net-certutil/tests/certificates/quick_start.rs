@@ -1,7 +1,7 @@
 //! Tests `-Q` on simulated hosts, with fake `ssh` and `scp` programs.
 
 use crate::host::{Host, INSIDE, OURS, Programs, SCRIPTS, Scratch, create_dirs, install_command};
-use libqdevice::certs::{Access, Database};
+use qdevice_pki::certs::{Access, Database};
 use std::fs;
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};

@@ -4,7 +4,7 @@ use crate::host::{
     BUNDLE, Host, NODE_DB, OURS, Programs, REQUEST, SCRIPTS, enrolled, signed, tool,
 };
 use chrono::{TimeDelta, Utc};
-use libqdevice::certs::{
+use qdevice_pki::certs::{
     AUTHORITY_NICKNAME, Access, Authority, Database, Profile, parse_certificate,
 };
 use std::fs;

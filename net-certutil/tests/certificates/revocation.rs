@@ -1,7 +1,7 @@
 //! Tests `certs revoke`: the server rejects a revoked certificate and signs no new one for its key.
 
 use crate::host::{AUTHORITY, Host, OURS, REQUEST, SERVER_DB, enrolled, signed};
-use libqdevice::certs::read_deny_list;
+use qdevice_pki::certs::read_deny_list;
 use std::fs;
 
 #[test]

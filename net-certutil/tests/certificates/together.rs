@@ -1,10 +1,9 @@
 //! Tests programs that use the same database at the same time.
 
 use crate::host::{AUTHORITY, Host, NODE_DB, OURS, REQUEST, RunResult, Stages, Start};
-use libqdevice::certs::{Access, Database, parse_certificate};
+use qdevice_pki::certs::{Access, Database, parse_certificate};
 use std::collections::BTreeSet;
-use std::fs;
-use std::thread;
+use std::{fs, thread};
 
 /// Runs a program several times at once.
 fn at_once(host: &Host, program: &str, calls: &[Vec<&str>]) -> Vec<RunResult> {

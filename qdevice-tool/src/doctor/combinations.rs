@@ -1,9 +1,9 @@
 use libqdevice::base::Algorithm;
 use libqdevice::client::ClientConfig;
 use libqdevice::report::Code;
-use libqdevice::report::checks::Finding;
-use libqdevice::report::fix::{Fix, Step};
 use libqdevice::vote::WaitForAll;
+use qdevice_health::checks::Finding;
+use qdevice_health::fix::{Fix, Step};
 
 /// Finds numbers of nodes with which a quorum device does more harm than good.
 pub(crate) fn check(config: &ClientConfig) -> Option<Finding> {
@@ -56,7 +56,7 @@ mod tests {
     use super::*;
     use crate::site::cmap_of;
     use libqdevice::client::QdeviceSettings;
-    use libqdevice::corosync_conf::CorosyncConf;
+    use qdevice_system::corosync_conf::CorosyncConf;
 
     fn text(nodes: usize, algorithm: &str) -> String {
         let conf = include_str!("example.conf").replace("ffsplit", algorithm);

@@ -1,14 +1,14 @@
 use super::conf::Edit;
 use libqdevice::client::{ClientConfig, HeuristicsPlan, QdeviceSettings, split_command};
-use libqdevice::corosync_conf::Remedy;
-use libqdevice::report::checks::Finding;
 use libqdevice::report::{Code, CommandEnd, HeuristicsMode, HeuristicsRun};
+use qdevice_cli::doctor::{is_denied, no_permission};
+use qdevice_health::checks::Finding;
+use qdevice_health::remedy::Remedy;
 use std::ffi::OsStr;
 use std::fs;
 use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
-use tool_common::doctor::{is_denied, no_permission};
 
 /// Checks that the heuristics commands can be executed, and that they ended in the last run.
 pub(crate) fn check(
@@ -123,8 +123,8 @@ fn fault(path: &Path) -> Option<&'static str> {
 mod tests {
     use super::*;
     use crate::site::cmap_of;
-    use libqdevice::corosync_conf::CorosyncConf;
-    use libqdevice::report::checks;
+    use qdevice_health::checks;
+    use qdevice_system::corosync_conf::CorosyncConf;
 
     #[test]
     fn warns_about_command_that_never_ends() {

@@ -1,10 +1,11 @@
 use crate::refusal::START_COROSYNC;
 use crate::site::{CONF, Corosync};
-use libqdevice::corosync_conf::{CorosyncConf, Problem, Remedy};
-use libqdevice::io::corosync_conf::TestResult;
-use libqdevice::report::Code;
-use libqdevice::report::checks::{Finding, Severity};
-use libqdevice::report::fix::{Fix, Step, by_hand};
+use libqdevice::report::{Code, Severity};
+use qdevice_health::checks::Finding;
+use qdevice_health::fix::{Fix, Step, by_hand};
+use qdevice_health::remedy::Remedy;
+use qdevice_system::corosync_conf::file::TestResult;
+use qdevice_system::corosync_conf::{CorosyncConf, Problem};
 
 /// How an administrator changes `corosync.conf`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -4,10 +4,10 @@ use super::situation::Situation;
 use crate::refusal::START_COROSYNC;
 use crate::site::{MASKED_FIX, Unknown};
 use libqdevice::report::Code;
-use libqdevice::report::checks::Finding;
-use libqdevice::report::fix::{Step, by_hand};
-use tool_common::doctor::no_permission;
-use tool_common::words;
+use qdevice_cli::doctor::no_permission;
+use qdevice_cli::words;
+use qdevice_health::checks::Finding;
+use qdevice_health::fix::{Step, by_hand};
 
 /// Finds a node on which corosync must not be started. A removed node is one.
 pub(super) fn check_masked(situation: &Situation) -> Option<Finding> {

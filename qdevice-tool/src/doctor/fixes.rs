@@ -4,10 +4,10 @@
 use crate::refusal::{refusal, refusal_of};
 use crate::setup::{dry_run, join_needs_arbiters, obstacle};
 use crate::site::{Corosync, Node, Site, TWO_NODE};
-use libqdevice::corosync_conf::Remedy;
 use libqdevice::report::Code;
-use libqdevice::report::checks::Finding;
-use libqdevice::report::fix::{Fix, Place, Step};
+use qdevice_health::checks::Finding;
+use qdevice_health::fix::{Fix, Place, Step};
+use qdevice_health::remedy::Remedy;
 
 /// The fix that loads a device or starts its daemon for the first time. The single steps would have
 /// no guards.

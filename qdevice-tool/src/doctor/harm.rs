@@ -2,9 +2,9 @@
 //! wording.
 
 use libqdevice::base::{NodeId, NodeNames};
-use libqdevice::report::SingleFailure;
+use qdevice_cli::words;
+use qdevice_health::forecast::SingleFailure;
 use std::fmt;
-use tool_common::words;
 
 /// Damage that a single failure, or a reboot of this node, would cause.
 #[derive(Debug, Clone, PartialEq, Eq)]

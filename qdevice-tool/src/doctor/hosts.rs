@@ -5,7 +5,7 @@ use super::situation::Situation;
 use crate::site::not_joined;
 use libqdevice::base::{NodeId, NodeList, NodeNames, Vote};
 use libqdevice::report::{BackingServer, DeviceReport, QuorumView};
-use tool_common::words;
+use qdevice_cli::words;
 
 /// Returns a line for each such host, one for the hosts that keep failing, and one for a missing
 /// quorum.

@@ -5,11 +5,11 @@
 
 use super::fixes::JOIN;
 use crate::site::{Corosync, TWO_NODE};
-use libqdevice::corosync_conf::{CorosyncConf, EXCLUDED_UNTIL_RESTART};
-use libqdevice::report::Code;
-use libqdevice::report::QuorumView;
-use libqdevice::report::checks::Finding;
-use libqdevice::report::fix::{Fix, Step, by_hand};
+use libqdevice::report::{Code, QuorumView};
+use qdevice_health::checks::Finding;
+use qdevice_health::fix::{Fix, Step, by_hand};
+use qdevice_health::remedy::EXCLUDED_UNTIL_RESTART;
+use qdevice_system::corosync_conf::CorosyncConf;
 
 /// Finds settings that corosync has not loaded. `loaded_nodes` is the length of its node list, if
 /// the daemon has said it.
@@ -236,8 +236,8 @@ fn check_votes(
 pub(super) mod tests {
     use super::*;
     use libqdevice::base::NodeId;
-    use libqdevice::report::checks::{Severity, text};
-    use libqdevice::report::{Heading, Moment};
+    use libqdevice::report::{Heading, Moment, Severity};
+    use qdevice_health::checks::text;
 
     /// Returns the state of a votequorum that has loaded the votes of `example.conf`.
     pub(in crate::doctor) fn running_with(flags: &[&str]) -> QuorumView {

@@ -8,22 +8,23 @@ use crate::site::{
     Addresses, CONF, COROSYNC, Known, Pacemaker, Process, QDEVICE, SHARED_CONF, Site, Unknown,
     Votequorum, corosync_log, is_own_address, known, resolve,
 };
-use corosync_net_certutil::NodeCertificates;
 use libqdevice::base::{Millis, NodeId};
-use libqdevice::corosync_conf::CorosyncConf;
-use libqdevice::io::corosync_conf::{self, TestResult};
-use libqdevice::io::os_error::Plain;
-use libqdevice::ipc::QdeviceJson;
 use libqdevice::report::Code;
-use libqdevice::report::checks::Finding;
-use libqdevice::report::fix::by_hand;
+use qdevice_cli::doctor::{self, is_denied, no_permission, without_report};
+use qdevice_health::checks::Finding;
+use qdevice_health::fix::by_hand;
+use qdevice_pki::NodeCertificates;
+use qdevice_system::answer::Source;
+use qdevice_system::corosync_conf::CorosyncConf;
+use qdevice_system::corosync_conf::file::{self as conf_file, TestResult};
+use qdevice_system::daemon_options;
+use qdevice_system::deadline::{Question, ask, unlisted, within};
+use qdevice_system::ipc::QdeviceJson;
+use qdevice_system::os_error::Plain;
+use qdevice_system::program;
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
-use tool_common::answer::Source;
-use tool_common::deadline::{Question, ask, unlisted, within};
-use tool_common::doctor::{self, is_denied, no_permission, without_report};
-use tool_common::program;
 
 impl Situation {
     /// Looks at this machine, but not at the network. `socket` is that of the daemon.
@@ -53,7 +54,7 @@ impl Situation {
         });
         situation.machine.corosync_log = log_without_quorum(&situation);
         situation.machine.file_tests = file_tests.answer().unwrap_or_default();
-        let pending = doctor::check_pending_options(Source::at(socket), DAEMON);
+        let pending = daemon_options::check_pending_options(Source::at(socket), DAEMON);
         situation.machine.file_tests.extend(pending);
         situation.late = doctor::check_late_sources();
         situation
@@ -140,7 +141,7 @@ impl Situation {
 const NODE_NAMES: Millis = Millis(500);
 
 fn read_file() -> Result<CorosyncConf, Finding> {
-    match corosync_conf::read(Path::new(CONF)) {
+    match conf_file::read(Path::new(CONF)) {
         Ok(bytes) => Ok(CorosyncConf::parse(&bytes)),
         Err(error) if is_denied(&error) => Err(no_permission(CONF)),
         Err(error) => Err(Finding::error(
@@ -169,7 +170,7 @@ impl MachineQuestions {
         let bytes = file.map(CorosyncConf::bytes);
         Self {
             corosync_test: ask("the check of corosync.conf", move || match bytes {
-                Some(bytes) => corosync_conf::test_with(&bytes, |args, input| {
+                Some(bytes) => conf_file::test_with(&bytes, |args, input| {
                     program::run("corosync", args, input)
                 }),
                 None => TestResult::Unknown("there is no file".to_owned()),
@@ -246,15 +247,15 @@ fn test_files(situation: &Situation, socket: &Path) -> Vec<Finding> {
     if let Some(Ok(config)) = situation.config() {
         let last_run = situation.heuristics.as_ref();
         findings.extend(commands::check(&config, settings, last_run, edit));
-        let check_options = corosync_qdevice::cli::check_options;
-        findings.extend(doctor::check_options(DAEMON, check_options));
+        let check_options = daemon_options::qdevice::check_options;
+        findings.extend(daemon_options::check_options(DAEMON, check_options));
         findings.extend(doctor::check_hooks(
             settings.event_hook.as_ref(),
             crate::command_line::NAME,
             socket,
         ));
     }
-    findings.extend(doctor::check_option_files("/etc".as_ref(), DAEMON));
+    findings.extend(daemon_options::check_option_files("/etc".as_ref(), DAEMON));
     findings
 }
 

@@ -6,8 +6,8 @@ use crate::site::is_of_family;
 use libqdevice::base::NodeId;
 use libqdevice::client::ClientConfig;
 use libqdevice::report::Code;
-use libqdevice::report::checks::Finding;
-use libqdevice::report::fix::{Step, by_hand};
+use qdevice_health::checks::Finding;
+use qdevice_health::fix::{Step, by_hand};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 

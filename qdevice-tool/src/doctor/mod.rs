@@ -65,27 +65,28 @@ pub(crate) use verdict::{Verdict, is_risk};
 
 use crate::site::{CONF, Corosync, RESTORE_DEVICE, Votequorum};
 use crate::{timeouts, wait_for_all};
-use corosync_net_certutil::NodeCertificates;
 use libqdevice::base::Protection;
+use libqdevice::base::phrases::with_port;
 use libqdevice::client::{ClientConfig, ConfigFault};
-use libqdevice::corosync_conf::CorosyncConf;
-use libqdevice::io::corosync_conf::TestResult;
-use libqdevice::report::checks::{Finding, Severity, worst};
-use libqdevice::report::fix::by_hand;
-use libqdevice::report::phrases::with_port;
-use libqdevice::report::{Code, DeviceReport};
+use libqdevice::report::{Code, DeviceReport, Severity};
+use qdevice_cli::doctor;
+use qdevice_cli::tool::Exit;
+use qdevice_health::checks::{Finding, worst};
+use qdevice_health::fix::by_hand;
+use qdevice_pki::NodeCertificates;
+use qdevice_system::corosync_conf::CorosyncConf;
+use qdevice_system::corosync_conf::file::TestResult;
+use qdevice_system::daemon_options;
+use qdevice_system::{Format, deadline};
 use std::cmp::Reverse;
 use std::path::Path;
-use tool_common::cli::Format;
-use tool_common::tool::Exit;
-use tool_common::{deadline, doctor};
 
 const DAEMON: &str = "corosync-qdevice";
 
 pub(super) fn run(socket: &Path, format: Format, votequorum: Votequorum) -> Exit {
     doctor::run("qdevice-doctor", format, || {
         let mut situation = deadline::within(deadline::DOCTOR_FIRST_PART, || {
-            Situation::look(&doctor::qdevice_socket(socket), votequorum)
+            Situation::look(&daemon_options::qdevice_socket(socket), votequorum)
         });
         situation.test_network(NodeCertificates::check);
         let Diagnosis { findings, verdict } = diagnose(&situation);

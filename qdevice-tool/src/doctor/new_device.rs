@@ -3,10 +3,11 @@
 use super::conf::Edit;
 use crate::site::{CONF, TWO_NODE};
 use libqdevice::base::{Algorithm, NodeId};
-use libqdevice::corosync_conf::{CorosyncConf, Remedy};
-use libqdevice::report::Code;
-use libqdevice::report::checks::{Finding, Severity};
-use libqdevice::report::fix::{Fix, Place, Step, by_hand};
+use libqdevice::report::{Code, Severity};
+use qdevice_health::checks::Finding;
+use qdevice_health::fix::{Fix, Place, Step, by_hand};
+use qdevice_health::remedy::Remedy;
+use qdevice_system::corosync_conf::CorosyncConf;
 
 /// Says whether the cluster needs a device, and how to add one.
 pub(super) fn check(conf: &CorosyncConf) -> Finding {

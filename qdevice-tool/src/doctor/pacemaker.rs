@@ -6,11 +6,13 @@ use super::situation::Situation;
 use crate::site::{Pacemaker, PacemakerSettings, QuorumPolicy, Sbd, Votequorum};
 use libqdevice::base::NodeId;
 use libqdevice::report::Code;
-use libqdevice::report::checks::Finding;
-use libqdevice::report::fix::{Fix, by_hand};
+use qdevice_cli::doctor::with_fix;
+use qdevice_cli::words;
+use qdevice_health::checks::Finding;
+use qdevice_health::fix::{Fix, by_hand};
+use qdevice_system::daemon_options::qdevice_socket;
+use qdevice_system::deadline;
 use std::path::Path;
-use tool_common::doctor::{qdevice_socket, with_fix};
-use tool_common::{deadline, words};
 
 pub(super) fn check(situation: &Situation) -> Vec<Finding> {
     match &situation.machine.pacemaker {

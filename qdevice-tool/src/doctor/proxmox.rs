@@ -1,11 +1,11 @@
 use super::conf::Edit;
 use super::situation::Situation;
 use crate::site::{CONF, Conf, Corosync, SHARED_CONF, arbiters_of};
-use libqdevice::corosync_conf::CorosyncConf;
+use libqdevice::base::phrases::set_arbiters;
 use libqdevice::report::Code;
-use libqdevice::report::checks::Finding;
-use libqdevice::report::fix::{Step, by_hand};
-use libqdevice::report::phrases::set_arbiters;
+use qdevice_health::checks::Finding;
+use qdevice_health::fix::{Step, by_hand};
+use qdevice_system::corosync_conf::CorosyncConf;
 
 /// Finds the lines of `corosync.conf` that Proxmox cannot read.
 pub(super) fn check_lines(conf: &CorosyncConf) -> Option<Finding> {

@@ -1,11 +1,13 @@
 use super::conf::Edit;
 use crate::site::TWO_NODE;
 use libqdevice::base::{NodeId, NodeNames};
-use libqdevice::corosync_conf::{CorosyncConf, Remedy};
-use libqdevice::report::checks::Finding;
-use libqdevice::report::fix::{Fix, Place, Step, by_hand};
-use libqdevice::report::{CANCEL_WAIT, Code, QuorumView};
-use tool_common::words;
+use libqdevice::report::{Code, QuorumView};
+use qdevice_cli::words;
+use qdevice_health::checks::Finding;
+use qdevice_health::fix::{Fix, Place, Step, by_hand};
+use qdevice_health::judgement::CANCEL_WAIT;
+use qdevice_health::remedy::Remedy;
+use qdevice_system::corosync_conf::CorosyncConf;
 
 /// Finds a missing quorum or missing nodes from votequorum alone. `absent` are the configured nodes
 /// outside this partition.

@@ -3,20 +3,21 @@
 use super::conf::Edit;
 use crate::refusal::{enrol, token_words};
 use crate::site::{Addresses, Daemon, is_of_family, resolve};
-use corosync_net_certutil::{Demand, NodeCertificates, ServerFault};
 use libqdevice::base::{Millis, Protection, TlsSupport, shell_word};
 use libqdevice::client::ClientConfig;
-use libqdevice::io::os_error::Plain;
-use libqdevice::report::checks::{Finding, Severity, worst};
-use libqdevice::report::fix::{Fix, Place, Step, by_hand};
-use libqdevice::report::{Code, Exclusion};
+use libqdevice::report::{Code, Exclusion, Severity};
+use qdevice_cli::doctor::of_certificate_check;
+use qdevice_health::checks::{Finding, worst};
+use qdevice_health::fix::{Fix, Place, Step, by_hand};
+use qdevice_health::judgement::ExclusionAdvice as _;
+use qdevice_pki::{Demand, NodeCertificates, ServerFault};
+use qdevice_system::address::Family;
+use qdevice_system::deadline::{ask, unlisted, within};
+use qdevice_system::firewall;
+use qdevice_system::os_error::Plain;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpStream, UdpSocket};
 use std::time::Duration;
-use tool_common::address::Family;
-use tool_common::deadline::{ask, unlisted, within};
-use tool_common::doctor::of_certificate_check;
-use tool_common::firewall;
 
 /// Connects to the arbiters, and checks the certificates.
 ///

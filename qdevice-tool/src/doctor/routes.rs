@@ -1,8 +1,8 @@
 //! Asks the kernel through which gateway this node reaches an address.
 
+use qdevice_system::program::output_of;
 use serde::Deserialize;
 use std::net::IpAddr;
-use tool_common::service::output_of;
 
 /// First hop of a route.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -5,10 +5,9 @@ use super::harm::Doubt;
 use super::machines::arbiters_lost_with_nodes;
 use super::situation::Situation;
 use libqdevice::base::NodeId;
-use libqdevice::forecast;
-use libqdevice::report::{
-    Forecast, Heading, Prediction, QuorumView, SingleFailure, without_stale_votes,
-};
+use libqdevice::report::{Heading, QuorumView};
+use qdevice_health::forecast::{self, Forecast, Prediction, SingleFailure};
+use qdevice_health::judgement::without_stale_votes;
 use std::collections::BTreeMap;
 
 /// Predicts the effect of each single failure. `None` unless both corosync and the daemon answer.

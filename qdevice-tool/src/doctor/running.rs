@@ -2,9 +2,9 @@
 
 use crate::site::{self, OldSetting};
 use libqdevice::client::ClientConfig;
-use libqdevice::report::checks::Finding;
-use libqdevice::report::fix::{Fix, Place, Step};
 use libqdevice::report::{Code, DeviceReport};
+use qdevice_health::checks::Finding;
+use qdevice_health::fix::{Fix, Place, Step};
 
 /// Finds settings in corosync.conf that the daemon reads only when it starts.
 pub(super) fn old_settings(report: &DeviceReport, config: &ClientConfig) -> Option<Finding> {
@@ -34,7 +34,7 @@ mod tests {
     use crate::fixture;
     use crate::site::cmap_of;
     use libqdevice::client::QdeviceSettings;
-    use libqdevice::corosync_conf::CorosyncConf;
+    use qdevice_system::corosync_conf::CorosyncConf;
 
     #[test]
     fn finds_settings_that_need_restart() {

@@ -4,10 +4,10 @@ use super::situation::Situation;
 use crate::site::Watchdog;
 use crate::watchdog::shortfall;
 use libqdevice::client::ClientConfig;
-use libqdevice::report::Code;
-use libqdevice::report::checks::{Finding, Severity};
-use libqdevice::report::fix::by_hand;
-use tool_common::doctor::no_permission;
+use libqdevice::report::{Code, Severity};
+use qdevice_cli::doctor::no_permission;
+use qdevice_health::checks::Finding;
+use qdevice_health::fix::by_hand;
 
 /// Judges the timeouts that can be read. Returns nothing without SBD.
 ///

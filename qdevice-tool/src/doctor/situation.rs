@@ -6,10 +6,10 @@ use super::routes::FirstHop;
 use crate::site::{Addresses, Conf, Corosync, Known, Pacemaker, Site, cmap_without_lookup};
 use libqdevice::base::{NodeId, NodeNames};
 use libqdevice::client::{self, ClientConfig, CmapSnapshot, ConfigFault};
-use libqdevice::corosync_conf::CorosyncConf;
-use libqdevice::io::corosync_conf::TestResult;
-use libqdevice::report::checks::Finding;
 use libqdevice::report::{DeviceReport, HeuristicsRun, LinkFailure, QuorumView};
+use qdevice_health::checks::Finding;
+use qdevice_system::corosync_conf::CorosyncConf;
+use qdevice_system::corosync_conf::file::TestResult;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 

@@ -6,10 +6,11 @@ use super::situation::Situation;
 use super::{DAEMON, quorum};
 use crate::refusal::enrol;
 use libqdevice::base::{TlsSupport, shell_word};
-use libqdevice::report::checks::{Finding, Severity};
-use libqdevice::report::fix::{Place, Step, by_hand};
-use libqdevice::report::{Code, DeviceReport, diagnose};
-use tool_common::service::Start;
+use libqdevice::report::{Code, DeviceReport, Severity};
+use qdevice_cli::service::Start;
+use qdevice_health::checks::Finding;
+use qdevice_health::fix::{Place, Step, by_hand};
+use qdevice_health::judgement::diagnose;
 
 /// Adds the state of the node to the results of the other checks. Leaves it out where one of them
 /// says more.

@@ -2,12 +2,11 @@ use super::conf::Edit;
 use crate::timeouts::{self, Misfit};
 use libqdevice::base::{Millis, vote_times};
 use libqdevice::client::ClientConfig;
-use libqdevice::corosync_conf::Remedy;
-use libqdevice::report::Code;
-use libqdevice::report::DeviceReport;
-use libqdevice::report::checks::Finding;
-use libqdevice::report::fix::by_hand;
-use tool_common::words;
+use libqdevice::report::{Code, DeviceReport};
+use qdevice_cli::words;
+use qdevice_health::checks::Finding;
+use qdevice_health::fix::by_hand;
+use qdevice_health::remedy::Remedy;
 
 /// Compares the timeouts with each other.
 pub(crate) fn check(config: &ClientConfig, edit: Edit) -> Vec<Finding> {
@@ -64,8 +63,8 @@ mod tests {
     use crate::site::cmap_of;
     use libqdevice::base::NodeId;
     use libqdevice::client::QdeviceSettings;
-    use libqdevice::corosync_conf::CorosyncConf;
-    use libqdevice::report::checks::text;
+    use qdevice_health::checks::text;
+    use qdevice_system::corosync_conf::CorosyncConf;
 
     /// Returns the findings for a configuration whose device section begins with this text.
     fn findings(section: &str) -> String {

@@ -13,16 +13,16 @@ use super::situation::Situation;
 use super::state::prevents_connection;
 use crate::site::{Pacemaker, Sbd};
 use libqdevice::base::NodeId;
-use libqdevice::corosync_conf::{CorosyncConf, Remedy};
-use libqdevice::report::checks::{Finding, Severity};
-use libqdevice::report::fix::by_hand;
-use libqdevice::report::{
-    BackingServer, Code, DeviceReport, Prediction, QuorumView, SingleFailure,
-};
+use libqdevice::report::{BackingServer, Code, DeviceReport, QuorumView, Severity};
+use qdevice_cli::doctor::is_unchecked;
+use qdevice_cli::words;
+use qdevice_health::checks::Finding;
+use qdevice_health::fix::by_hand;
+use qdevice_health::forecast::{Prediction, SingleFailure};
+use qdevice_health::remedy::Remedy;
+use qdevice_system::corosync_conf::CorosyncConf;
 use serde::Serialize;
 use std::collections::BTreeSet;
-use tool_common::doctor::is_unchecked;
-use tool_common::words;
 
 #[derive(Debug, Clone, Default, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]

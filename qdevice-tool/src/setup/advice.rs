@@ -9,8 +9,8 @@ use crate::site::{Node, Site};
 use anyhow::Result;
 use libqdevice::client::server_names;
 use libqdevice::report::Code;
-use libqdevice::report::fix::{self, Fix};
-use tool_common::problem::Problem;
+use qdevice_health::fix::{self, Fix};
+use qdevice_system::problem::Problem;
 
 /// Plans and judges the command of a step as `--dry-run` does, but assumes that every arbiter
 /// accepts this node.

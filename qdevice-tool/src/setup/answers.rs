@@ -5,17 +5,17 @@ use super::earlier::answering;
 use super::plan::{addresses, arbiters_to_ask, earlier_lists};
 use super::wish::{Address, Answer, Answers, Enrolled, Host, Wish};
 use crate::site::{Addresses, Node, Site, is_own_address, resolve};
-use corosync_net_certutil::{Enrolment, ServerFault, terms_of};
 use libqdevice::base::{ClusterName, NodeId, TlsMismatch, TlsSupport};
-use libqdevice::certs::JoinToken;
 use libqdevice::client::{ClientConfig, JOINING_FILE};
-use libqdevice::io::os_error::Plain;
+use qdevice_cli::service::Service;
+use qdevice_pki::certs::JoinToken;
+use qdevice_pki::{Enrolment, ServerFault, terms_of};
+use qdevice_system::os_error::Plain;
 use rustix::fs::{Mode, OFlags, open};
 use rustix::io::{Errno, write};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::path::Path;
-use tool_common::service::Service;
 
 pub(super) fn ask(site: &Site, wish: &Wish, token: Option<&JoinToken>) -> Answers {
     let certificates = site.daemon.certificates();

@@ -9,16 +9,16 @@ use crate::site::{
     Votequorum,
 };
 use anyhow::{Context as _, Result, bail};
-use libqdevice::certs::JoinToken;
 use libqdevice::client::JOINING_FILE;
-use libqdevice::io::option_files::OptionFiles;
-use libqdevice::io::{durable, stored_file};
+use qdevice_cli::change::Change;
+use qdevice_pki::certs::JoinToken;
+use qdevice_system::daemon_options::options_file;
+use qdevice_system::option_files::OptionFiles;
+use qdevice_system::problem::Problem;
+use qdevice_system::{durable, stored_file};
 use std::fs::{self, File};
 use std::io::{self, Write as _};
 use std::path::Path;
-use tool_common::change::Change;
-use tool_common::doctor::options_file;
-use tool_common::problem::Problem;
 
 /// The machine on which steps are performed.
 #[derive(Debug, Clone, Copy)]
@@ -146,7 +146,7 @@ fn check_daemon_can_start() -> Result<()> {
     }
     let options = OptionFiles::read(Path::new("/etc"), QDEVICE.0);
     let words = [&[QDEVICE.0.into()], options.used()].concat();
-    if let Err(error) = corosync_qdevice::cli::read(words) {
+    if let Err(error) = qdevice_system::daemon_options::qdevice::read(words) {
         let reason = format!("corosync-qdevice cannot start with its configured options: {error}");
         let fix = format!("correct them in {}", options_file(QDEVICE.0));
         bail!(Problem::by_hand(reason, fix));

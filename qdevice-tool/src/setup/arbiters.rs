@@ -7,16 +7,16 @@ use crate::reports;
 use crate::site::Votequorum;
 use anyhow::{Result, bail, ensure};
 use libqdevice::base::{Vote, host_text};
-use libqdevice::certs::parse_address;
-use libqdevice::io::clock;
 use libqdevice::report::{BackingServer, DeviceReport, Heading};
 use libqdevice::wire::is_same_host;
+use qdevice_cli::change::{self, ChangeOptions};
+use qdevice_cli::cli::Context;
+use qdevice_cli::tool::{Exit, print, print_json};
+use qdevice_pki::certs::parse_address;
+use qdevice_system::{Format, clock};
 use serde::Serialize;
 use std::collections::BTreeSet;
 use std::str::FromStr;
-use tool_common::change::{self, ChangeOptions};
-use tool_common::cli::{Context, Format};
-use tool_common::tool::{Exit, print, print_json};
 
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum ArbitersCommand {

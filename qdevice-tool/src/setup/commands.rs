@@ -3,11 +3,11 @@
 use super::procedure;
 use super::wish::{Address, Join, Wish};
 use crate::site::Votequorum;
-use corosync_net_certutil::read_token;
 use libqdevice::base::Algorithm;
-use tool_common::change::{self, Change, ChangeOptions};
-use tool_common::cli::Context;
-use tool_common::tool::Exit;
+use qdevice_cli::change::{self, Change, ChangeOptions};
+use qdevice_cli::cli::Context;
+use qdevice_cli::tool::Exit;
+use qdevice_pki::read_token;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct JoinOptions {

@@ -6,34 +6,32 @@ use super::retry::retry;
 use super::step::Edits;
 use crate::site::{CONF, ConfFile, SHARED_CONF};
 use anyhow::{Context as _, Result, bail};
-use libqdevice::corosync_conf::CorosyncConf;
-use libqdevice::io::corosync_conf::{self, ChangeTest};
+use qdevice_cli::change::Change;
+use qdevice_system::corosync_conf::CorosyncConf;
+use qdevice_system::corosync_conf::file::{self as conf_file, ChangeTest};
+use qdevice_system::problem::Problem;
 use std::path::Path;
 use std::time::Duration;
-use tool_common::change::Change;
-use tool_common::problem::Problem;
 
 /// Asks corosync whether it starts with the edited file. Returns a note if that stays open.
 pub(super) fn check(file: ConfFile, edits: &Edits) -> Result<Option<String>> {
     let path = file.path();
     let old = file.read()?;
     let new = edited(file, &old, edits)?;
-    Ok(
-        match corosync_conf::test_change(&old.bytes(), &new.bytes()) {
-            ChangeTest::Accepted => None,
-            ChangeTest::Unknown(why) => {
-                Some(format!("corosync could not check the new {path}: {why}."))
-            }
-            ChangeTest::BothRejected(reason) => Some(format!(
-                "corosync would not start with {path}, with or without this change: {reason}."
-            )),
-            ChangeTest::Rejected(reason) => {
-                bail!(
-                    "{path} was not modified, because corosync would not start with the change: {reason}"
-                )
-            }
-        },
-    )
+    Ok(match conf_file::test_change(&old.bytes(), &new.bytes()) {
+        ChangeTest::Accepted => None,
+        ChangeTest::Unknown(why) => {
+            Some(format!("corosync could not check the new {path}: {why}."))
+        }
+        ChangeTest::BothRejected(reason) => Some(format!(
+            "corosync would not start with {path}, with or without this change: {reason}."
+        )),
+        ChangeTest::Rejected(reason) => {
+            bail!(
+                "{path} was not modified, because corosync would not start with the change: {reason}"
+            )
+        }
+    })
 }
 
 /// Edits the file, unless another node has just done so.
@@ -92,7 +90,7 @@ fn replace_shared(lock: &Lock, new: &CorosyncConf) -> Result<String> {
     let bytes = new.bytes();
     lock.replace_conf(&bytes)?;
     retry(COPY_TIME, || {
-        if corosync_conf::read(Path::new(CONF))? != bytes {
+        if conf_file::read(Path::new(CONF))? != bytes {
             let reason = format!("Proxmox VE has not copied the file to {CONF}");
             bail!(Problem::by_hand(reason, "check journalctl -u pve-cluster"));
         }

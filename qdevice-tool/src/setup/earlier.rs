@@ -7,15 +7,15 @@ use super::plan::{check_lost, overruled};
 use super::wish::{Address, Host};
 use crate::site::{QDEVICE, resolve};
 use anyhow::Result;
-use corosync_net_certutil::{NodeCertificates, ServerFault};
 use libqdevice::base::{ClusterName, TlsSupport};
 use libqdevice::client::{LastServers, QdeviceSettings};
 use libqdevice::report::DeviceReport;
+use qdevice_cli::words;
+use qdevice_pki::{NodeCertificates, ServerFault};
+use qdevice_system::answer::Source;
+use qdevice_system::daemon_options::DaemonOptions;
 use std::collections::{BTreeMap, BTreeSet};
 use std::{fs, slice, thread};
-use tool_common::answer::Source;
-use tool_common::doctor::DaemonOptions;
-use tool_common::words;
 
 /// The source of the vote after a command.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -12,12 +12,12 @@ use crate::watchdog::{self, Shortfall};
 use anyhow::Result;
 use libqdevice::base::TlsSupport;
 use libqdevice::client::ClientConfig;
-use libqdevice::corosync_conf::{Conflict, CorosyncConf};
-use libqdevice::report::fix::{self, Place, by_hand};
 use libqdevice::report::{BackingServer, DeviceReport, VoterReport};
+use qdevice_cli::service::Start;
+use qdevice_cli::words::sentence;
+use qdevice_health::fix::{self, Place, by_hand};
+use qdevice_system::corosync_conf::{Conflict, CorosyncConf};
 use std::mem::discriminant;
-use tool_common::service::Start;
-use tool_common::words::sentence;
 
 /// The harm of some steps, as texts for the administrator.
 #[derive(Debug, Default)]

@@ -8,10 +8,10 @@
 use super::retry::retry;
 use crate::site::{ConfFile, Corosync, Votequorum};
 use anyhow::{Result, bail};
-use libqdevice::corosync_conf::{CorosyncConf, ValueType};
+use qdevice_system::corosync_conf::{CorosyncConf, ValueType};
+use qdevice_system::problem::Problem;
+use qdevice_system::program::output_of;
 use std::time::Duration;
-use tool_common::problem::Problem;
-use tool_common::service::output_of;
 
 /// Time for which corosync may be too busy to answer. A new membership waits up to 30 s for the
 /// device.

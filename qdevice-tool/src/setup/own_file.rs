@@ -1,10 +1,10 @@
 //! Replaces the corosync.conf of this node, and keeps a copy of the old file.
 
 use chrono::Utc;
-use libqdevice::certs::FileOwner;
-use libqdevice::io::corosync_conf::read;
-use libqdevice::io::durable;
-use libqdevice::io::stored_file::with_suffix;
+use qdevice_pki::certs::FileOwner;
+use qdevice_system::corosync_conf::file::read;
+use qdevice_system::durable;
+use qdevice_system::stored_file::with_suffix;
 use std::fs::{self, OpenOptions};
 use std::io::{self, ErrorKind, Write as _};
 use std::path::{Path, PathBuf};

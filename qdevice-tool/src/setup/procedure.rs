@@ -4,23 +4,22 @@ use super::apply::Machine;
 use super::judge::{Standing, judge};
 use super::load::BUSY;
 use super::plan::{plan, share_tls};
-use super::result;
 use super::retry::retry;
 use super::step::{Edit, Edits, Goal, Plan, Step};
 use super::wait::{State, Wait};
 use super::wish::Wish;
-use super::{answers, conf_file};
+use super::{answers, conf_file, result};
 use crate::site::{ConfFile, Corosync, Node, Site, Votequorum, arbiters_of};
 use anyhow::{Context as _, Result, bail};
-use libqdevice::certs::JoinToken;
-use libqdevice::ipc::Command;
+use qdevice_cli::change::Change;
+use qdevice_cli::cli::Context;
+use qdevice_pki::certs::JoinToken;
+use qdevice_system::answer::{Source, TextRequest};
+use qdevice_system::daemon_options::qdevice_socket;
+use qdevice_system::ipc::Command;
+use qdevice_system::problem::Problem;
 use std::path::PathBuf;
 use std::time::Duration;
-use tool_common::answer::{Source, TextRequest};
-use tool_common::change::Change;
-use tool_common::cli::Context;
-use tool_common::doctor::qdevice_socket;
-use tool_common::problem::Problem;
 
 /// Brings this node to the state that the administrator wishes, and reports what is left to do.
 pub(super) fn run(

@@ -10,12 +10,13 @@ use crate::site::{
 use crate::timeouts;
 use anyhow::{Result, anyhow, bail};
 use libqdevice::base::NodeId;
-use libqdevice::report::phrases::set_arbiters;
-use libqdevice::report::{DeviceReport, HealthState, QuorumView, judge};
+use libqdevice::base::phrases::set_arbiters;
+use libqdevice::report::{DeviceReport, HealthState, QuorumView};
+use qdevice_cli::change::Change;
+use qdevice_cli::words::{sentence, verb};
+use qdevice_health::judgement::judge;
+use qdevice_system::problem::{Problem, fix_sentence};
 use std::time::Duration;
-use tool_common::change::Change;
-use tool_common::problem::{Problem, fix_sentence};
-use tool_common::words::{sentence, verb};
 
 /// Tells the result of `join` or `arbiters set`. Fails if the partition is not quorate, because the
 /// job is then not done.

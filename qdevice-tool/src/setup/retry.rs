@@ -1,6 +1,6 @@
 //! Repeats a look at something that sends no notification.
 
-use libqdevice::io::clock;
+use qdevice_system::clock;
 use std::thread;
 use std::time::Duration;
 

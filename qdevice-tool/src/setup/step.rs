@@ -3,8 +3,9 @@
 use super::wish::Address;
 use crate::site::{ConfFile, Process, Site};
 use libqdevice::base::{Algorithm, NodeId};
-use libqdevice::corosync_conf::{CorosyncConf, Refusal, Remedy};
-use tool_common::service::Start;
+use qdevice_cli::service::Start;
+use qdevice_health::remedy::Remedy;
+use qdevice_system::corosync_conf::{CorosyncConf, Refusal};
 
 /// The steps that are missing between a site and a wish.
 #[derive(Debug, Clone)]

@@ -6,16 +6,16 @@ use crate::site::{Node, Site, Votequorum, not_joined};
 use crate::{order, outcome, reports};
 use anyhow::{Context as _, Result, anyhow, bail};
 use libqdevice::base::{NodeId, TlsSupport, Vote};
-use libqdevice::io::clock;
 use libqdevice::report::{
-    AwaitedFor, BackingServer, DeviceReport, FailureCause, Health, QuorumView, check_take_over,
-    judge,
+    AwaitedFor, BackingServer, DeviceReport, FailureCause, QuorumView, check_take_over,
 };
+use qdevice_cli::change::Change;
+use qdevice_health::judgement::{Health, judge};
+use qdevice_system::answer::Source;
+use qdevice_system::clock;
+use qdevice_system::problem::{Problem, fix_sentence};
 use std::path::PathBuf;
 use std::time::Duration;
-use tool_common::answer::Source;
-use tool_common::change::Change;
-use tool_common::problem::{Problem, fix_sentence};
 
 /// State of the cluster after `join` or `arbiters set`.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -1,8 +1,8 @@
 //! The goal of a command, and the replies of the arbiters that it concerns.
 
-use corosync_net_certutil::{Enrolment, Terms};
 use libqdevice::base::{Algorithm, NodeId, host_text};
 use libqdevice::client::ClientConfig;
+use qdevice_pki::{Enrolment, Terms};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::net::IpAddr;

@@ -9,15 +9,14 @@ use libqdevice::client::{
     ClientConfig, ClusterConfig, CmapSnapshot, CmapValue, ConfigFault, JOINING_FILE,
     QdeviceSettings, server_names, unresolved_names,
 };
-use libqdevice::corosync_conf::CorosyncConf;
-use libqdevice::io::corosync_conf;
 use libqdevice::report::QuorumView;
-use libqdevice::report::fix::by_hand;
+use qdevice_cli::words;
+use qdevice_health::fix::by_hand;
+use qdevice_system::corosync_conf::{CorosyncConf, file as conf_file};
 use std::collections::BTreeMap;
 use std::fs;
 use std::net::{IpAddr, Ipv4Addr};
 use std::path::Path;
-use tool_common::words;
 
 pub(crate) const CONF: &str = "/etc/corosync/corosync.conf";
 pub(crate) const SHARED_CONF: &str = "/etc/pve/corosync.conf";
@@ -50,7 +49,7 @@ impl ConfFile {
     pub(crate) fn read(self) -> Result<CorosyncConf> {
         let path = self.path();
         let bytes =
-            corosync_conf::read(Path::new(path)).with_context(|| format!("Cannot read {path}"))?;
+            conf_file::read(Path::new(path)).with_context(|| format!("Cannot read {path}"))?;
         let conf = CorosyncConf::parse(&bytes);
         if let Some(fault) = conf.fault() {
             return refuse(format!("{path}, {fault}"), by_hand("correct this line"));
@@ -241,7 +240,7 @@ fn before_join() -> Option<CorosyncConf> {
     };
     let copies = fs::read_dir(file.parent()?).ok()?.flatten().filter(is_copy);
     let first = copies.map(|entry| entry.path()).min()?;
-    Some(CorosyncConf::parse(&corosync_conf::read(&first).ok()?))
+    Some(CorosyncConf::parse(&conf_file::read(&first).ok()?))
 }
 
 /// Whether this node belongs to a cluster of Proxmox VE. Fails if pmxcfs is installed, but not

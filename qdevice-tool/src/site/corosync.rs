@@ -5,15 +5,16 @@ use super::names::resolve;
 use super::votequorum::Votequorum;
 use super::{Known, Unknown};
 use libqdevice::client::server_names;
-use libqdevice::corosync_conf::{CorosyncConf, EXCLUDED_UNTIL_RESTART};
 use libqdevice::report::QuorumView;
+use qdevice_cli::service::Service;
+use qdevice_health::remedy::EXCLUDED_UNTIL_RESTART;
+use qdevice_system::corosync_conf::CorosyncConf;
+use qdevice_system::deadline::ask;
+use qdevice_system::program::{self, output_of};
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{self, Read as _, Seek as _, SeekFrom};
 use std::path::Path;
-use tool_common::deadline::ask;
-use tool_common::program;
-use tool_common::service::{Service, output_of};
 
 pub(crate) const COROSYNC: Service = Service("corosync");
 

@@ -3,18 +3,18 @@
 use super::corosync::COROSYNC;
 use super::outdated::old_settings;
 use super::{Known, known};
-use corosync_net_certutil::NodeCertificates;
 use libqdevice::base::NodeId;
 use libqdevice::client::{ClientConfig, JOINING_FILE, LastServers, QdeviceSettings, server_names};
-use libqdevice::ipc::{Command, QdeviceJson};
 use libqdevice::report::{AwaitedFor, DeviceReport, HeuristicsMode};
+use qdevice_cli::service::{Service, Start};
+use qdevice_pki::NodeCertificates;
+use qdevice_system::answer::{Failed, Source, TextRequest};
+use qdevice_system::daemon_options::DaemonOptions;
+use qdevice_system::deadline::{Question, ask};
+use qdevice_system::ipc::{Command, QdeviceJson};
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
-use tool_common::answer::{Failed, Source, TextRequest};
-use tool_common::deadline::{Question, ask};
-use tool_common::doctor::DaemonOptions;
-use tool_common::service::{Service, Start};
 
 pub(crate) const QDEVICE: Service = Service("corosync-qdevice");
 

@@ -6,9 +6,9 @@
 
 use super::pacemaker::{CIB, is_true};
 use super::{Known, Unknown};
+use qdevice_system::program::output_of;
 use roxmltree::{Document, Node};
 use std::path::Path;
-use tool_common::service::output_of;
 
 /// The devices that can switch off a quorate node. A watchdog is not one.
 #[derive(Debug, Clone, Default)]

@@ -43,22 +43,22 @@ pub(crate) use fencing::Fencing;
 pub(crate) use names::{Addresses, is_of_family, resolve};
 pub(crate) use outdated::{OldSetting, old_settings};
 pub(crate) use pacemaker::{Pacemaker, PacemakerSettings, QuorumPolicy};
+pub(crate) use qdevice_system::address::is_own_address;
 pub(crate) use sbd::{Sbd, SbdFiles, Watchdog};
-pub(crate) use tool_common::address::is_own_address;
 pub(crate) use unloaded::{CLUSTER_SECTIONS, VOTE_SECTIONS};
 pub use votequorum::Votequorum;
 
 use crate::refusal::{refusal, refusal_of};
 use libqdevice::base::{Algorithm, NodeId};
 use libqdevice::client::ClientConfig;
-use libqdevice::corosync_conf::CorosyncConf;
 use libqdevice::report::QuorumView;
-use libqdevice::report::fix::by_hand;
+use qdevice_cli::service::Start;
+use qdevice_health::fix::by_hand;
+use qdevice_system::answer::Failed;
+use qdevice_system::corosync_conf::CorosyncConf;
+use qdevice_system::deadline::{Question, ask};
+use qdevice_system::problem::Problem;
 use std::path::Path;
-use tool_common::answer::Failed;
-use tool_common::deadline::{Question, ask};
-use tool_common::problem::Problem;
-use tool_common::service::Start;
 
 /// Advice for a node whose corosync is masked.
 pub(crate) const MASKED_FIX: &str = "if this node was removed from its cluster, leave corosync masked and reinstall the \

@@ -3,10 +3,10 @@
 use super::{Known, Unknown};
 use libqdevice::base::Millis;
 use libqdevice::client::AddressFamily;
-use libqdevice::io::os_error::Plain;
+use qdevice_system::deadline::{ask, within};
+use qdevice_system::os_error::Plain;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, ToSocketAddrs as _};
-use tool_common::deadline::{ask, within};
 
 /// Results of the look-ups. Names without a reply in time are missing.
 pub(crate) type Addresses = BTreeMap<String, Known<Vec<IpAddr>>>;

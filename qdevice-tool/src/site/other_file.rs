@@ -1,6 +1,6 @@
 //! A corosync that reads another file than the usual one, because of its option `-c`.
 
-use libqdevice::io::option_files::OptionFiles;
+use qdevice_system::option_files::OptionFiles;
 use std::ffi::OsString;
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -1,11 +1,11 @@
 //! Differences between corosync.conf and the settings with which the daemon runs.
 
+use libqdevice::base::phrases::tls_word;
 use libqdevice::client::ClientConfig;
 use libqdevice::report::DeviceReport;
-use libqdevice::report::phrases::tls_word;
+use qdevice_cli::words;
 use std::collections::BTreeSet;
 use std::fmt;
-use tool_common::words;
 
 /// A setting that the daemon reads only when it starts, and that has changed since.
 #[derive(Debug, Clone, PartialEq, Eq)]

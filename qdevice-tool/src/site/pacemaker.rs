@@ -3,12 +3,12 @@
 
 use super::{Known, Unknown};
 use libqdevice::base::NodeId;
+use qdevice_cli::service::Service;
+use qdevice_system::program;
 use roxmltree::{Document, Node};
 use std::collections::BTreeSet;
 use std::path::Path;
 use std::process::Output;
-use tool_common::program;
-use tool_common::service::Service;
 
 /// This file exists once Pacemaker has run on a machine.
 pub(super) const CIB: &str = "/var/lib/pacemaker/cib/cib.xml";

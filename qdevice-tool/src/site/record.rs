@@ -48,8 +48,8 @@ fn own_addresses(conf: &Conf) -> Vec<String> {
 mod tests {
     use super::*;
     use libqdevice::base::NodeState;
-    use libqdevice::corosync_conf::CorosyncConf;
     use libqdevice::report::QuorumView;
+    use qdevice_system::corosync_conf::CorosyncConf;
 
     #[test]
     fn record_ends_with_a_move() {

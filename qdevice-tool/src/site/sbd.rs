@@ -6,13 +6,13 @@
 //! restarts the watcher of a disk whose header has changed.
 
 use super::{Known, Unknown};
-use libqdevice::io::option_files::{last_value, words};
-use libqdevice::io::sbd::{PID_FILE, Watcher, watchers};
+use qdevice_system::option_files::{last_value, words};
+use qdevice_system::program::output_of;
+use qdevice_system::sbd::{PID_FILE, Watcher, watchers};
 use std::fs::{self, Metadata};
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
-use tool_common::service::output_of;
 
 /// Files of sbd. Tests use others.
 #[derive(Debug)]

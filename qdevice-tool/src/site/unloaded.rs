@@ -2,7 +2,7 @@
 
 use super::conf::TWO_NODE;
 use super::corosync::{Corosync, keys_of};
-use libqdevice::corosync_conf::CorosyncConf;
+use qdevice_system::corosync_conf::CorosyncConf;
 use std::collections::BTreeSet;
 
 /// Sections that decide about the quorum.

@@ -1,9 +1,9 @@
 //! Asks votequorum for its state.
 
 use libqdevice::base::Millis;
-use libqdevice::io::clock;
 use libqdevice::report::QuorumView;
-use tool_common::deadline::{ask, within};
+use qdevice_system::clock;
+use qdevice_system::deadline::{ask, within};
 
 /// The votequorum that the tool asks.
 #[derive(Debug, Clone, Copy)]
@@ -26,7 +26,7 @@ impl Votequorum {
         }
         let heading = clock::heading("qdevice-quorum");
         within(TIMEOUT, || {
-            ask("votequorum", || corosync_qdevice::quorum_view(heading))
+            ask("votequorum", || qdevice_corosync::quorum_view(heading))
                 .answer()
                 .map_err(|late| late.to_string())?
         })

@@ -3,11 +3,11 @@
 //! A signal goes to a whole group. A group is kept until all its processes have exited.
 
 use libqdevice::base::{Millis, Time};
-use libqdevice::io::watched::reap_others;
 use nix::errno::Errno;
 use nix::sys::signal::{Signal, killpg};
 use nix::sys::wait::{Id, WaitPidFlag, WaitStatus, waitid};
 use nix::unistd::Pid;
+use qdevice_system::watched::reap_others;
 use std::collections::BTreeMap;
 
 /// Groups that may still contain a process. The key is the pid of the first process, the leader.

@@ -2,11 +2,11 @@
 
 use super::Search;
 use libqdevice::client::{LastLines, split_command};
-use libqdevice::io::clock;
 use libqdevice::report::{CommandEnd, CommandResult};
 use nix::errno::Errno;
 use nix::sys::wait::{Id, WaitPidFlag, WaitStatus, waitid};
 use nix::unistd::Pid;
+use qdevice_system::clock;
 use std::ffi::OsString;
 use std::io;
 use std::os::fd::OwnedFd;

@@ -6,8 +6,8 @@
 
 use super::*;
 use libqdevice::base::Heuristics::{Fail, Pass, Undefined};
-use libqdevice::io::clock;
 use libqdevice::report::CommandEnd::{NotStarted, Unfinished};
+use qdevice_system::clock;
 use std::path::Path;
 use std::sync::{Mutex, PoisonError};
 

@@ -6,13 +6,12 @@ use super::run::Run;
 use super::{Limits, RunRequest};
 use libqdevice::base::{Facts, Heuristics, Level, Millis, Time};
 use libqdevice::client::RunReport;
-use libqdevice::io::clock::{self, Alarm};
-use libqdevice::io::log::{counted, tell_of};
 use libqdevice::report::CommandResult;
 use nix::sys::prctl::set_child_subreaper;
 use nix::unistd::Pid;
-use std::fmt;
-use std::io;
+use qdevice_system::clock::{self, Alarm};
+use qdevice_system::log::{counted, tell_of};
+use std::{fmt, io};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 

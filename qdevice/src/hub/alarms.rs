@@ -2,14 +2,15 @@
 //! vote.
 
 use super::Hub;
-use crate::corosync::Corosync;
 use crate::health_log::log_level;
 use crate::ipc;
 use libqdevice::base::{Millis, Time};
-use libqdevice::events::{Delivery, EventKind};
-use libqdevice::io::log::tell;
-use libqdevice::io::{clock, disk_work};
 use libqdevice::report::{DeviceReport, HealthLevel};
+use qdevice_corosync::Corosync;
+use qdevice_health::events::{Delivery, EventKind};
+use qdevice_health::judgement::Health;
+use qdevice_system::log::tell;
+use qdevice_system::{clock, disk_work};
 use std::time::Duration;
 use tokio::time::{Instant, sleep_until, timeout};
 
@@ -37,7 +38,7 @@ impl<C: Corosync> Hub<'_, C> {
                 .iter()
                 .any(|event| event.kind == EventKind::HealthChanged);
         });
-        let Some(health) = &report.health else {
+        let Some(health) = &report.health.clone().map(Health::from) else {
             return;
         };
         // Brief problems are normal during startup and failover, so wait for the device's timeout

@@ -8,7 +8,6 @@ mod requests;
 
 pub(crate) use requests::Order;
 
-use crate::corosync::{Corosync, CsError, Event as CorosyncEvent, Poll};
 use crate::debug::DebugSwitch;
 use crate::event_publisher::{EventPublisher, HubRequest};
 use crate::health_log::HealthLog;
@@ -28,18 +27,19 @@ use libqdevice::client::{
     Action, CastFault, CmapSnapshot, Corosync as FromCorosync, Event, LeftVote, Link as FromLink,
     Node, PROCESS_GROUP, QdeviceSettings, RunReport,
 };
-use libqdevice::events::{Delivery, NodeProblems, StoredAlarms};
-use libqdevice::io::background_file::BackgroundFile;
-use libqdevice::io::clock::{self, Alarm};
-use libqdevice::io::detach::Readiness;
-use libqdevice::io::ipc_server::{Ipc, IpcEvent};
-use libqdevice::io::log::tell;
-use libqdevice::io::os_error::Numbered;
-use libqdevice::io::systemd::Watchdog;
-use libqdevice::notify::hooks::HookControl;
-use libqdevice::notify::{Incoming, Requests};
-use libqdevice::tls::Connector;
 use libqdevice::wire::Message;
+use qdevice_corosync::{Corosync, CsError, Event as CorosyncEvent, Poll};
+use qdevice_health::events::{Delivery, NodeProblems, StoredAlarms};
+use qdevice_pki::tls::Connector;
+use qdevice_system::background_file::BackgroundFile;
+use qdevice_system::clock::{self, Alarm};
+use qdevice_system::detach::Readiness;
+use qdevice_system::ipc_server::{Ipc, IpcEvent};
+use qdevice_system::log::tell;
+use qdevice_system::notify::hooks::HookControl;
+use qdevice_system::notify::{Incoming, Requests};
+use qdevice_system::os_error::Numbered;
+use qdevice_system::systemd::Watchdog;
 use std::collections::VecDeque;
 use std::future::Future;
 use std::io;

@@ -1,13 +1,13 @@
 //! Passes the notifications of corosync to the node.
 
 use super::{Ended, Hub};
-use crate::corosync::{Corosync, CsError, Event as CorosyncEvent};
 use crate::resolve::resolve_nodes;
 use libqdevice::base::{NodeId, TlsSupport};
 use libqdevice::client::{
     ClusterConfig, CmapSnapshot, Corosync as FromCorosync, Event, unresolved_names,
 };
-use libqdevice::io::{clock, proxmox, sbd};
+use qdevice_corosync::{Corosync, CsError, Event as CorosyncEvent};
+use qdevice_system::{clock, proxmox, sbd};
 use std::time::Duration;
 use tokio::time::timeout;
 

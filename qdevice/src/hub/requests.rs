@@ -1,18 +1,19 @@
 //! Requests of administrators, from the local socket and from D-Bus.
 
 use super::{Ended, Hub};
-use crate::corosync::Corosync;
 use crate::event_publisher::HubRequest;
 use crate::ipc::{self, Answer, State};
 use crate::service_manager::feed_watchdog;
 use libqdevice::client::{Event, vote_text};
-use libqdevice::events::{NodeHealth, Source};
-use libqdevice::io::clock;
-use libqdevice::io::ipc_server::{Question, Then};
-use libqdevice::io::log::tell;
-use libqdevice::ipc::Reply;
-use libqdevice::notify::lines;
-use libqdevice::report::{Health, HeuristicsMode};
+use libqdevice::report::HeuristicsMode;
+use qdevice_corosync::Corosync;
+use qdevice_health::events::{NodeHealth, Source};
+use qdevice_health::judgement::Health;
+use qdevice_system::clock;
+use qdevice_system::ipc::Reply;
+use qdevice_system::ipc_server::{Question, Then};
+use qdevice_system::log::tell;
+use qdevice_system::notify::lines;
 use tokio::sync::mpsc;
 
 /// Connection to the tool that last requested a takeover or a forced vote. The connection is only
@@ -60,12 +61,15 @@ impl<C: Corosync> Hub<'_, C> {
         let report = ipc::report(self.state());
         self.vote_log.update(&report);
         self.update_health(&report);
-        let is_healthy = report.health.as_ref().is_some_and(Health::is_ok);
+        let is_healthy = report
+            .health
+            .clone()
+            .is_some_and(|health| Health::from(health).is_ok());
         if is_healthy {
             let deadline = self.event_publisher.builder().next_deadline();
             self.idle.begin(clock::now(), deadline);
         }
-        match (report.joining, report.health) {
+        match (report.joining, report.health.map(Health::from)) {
             (Some(_), Some(health)) => self.watchdog.beat(health.to_string()),
             (None, _) | (_, None) => feed_watchdog(&mut self.watchdog, &self.node),
         }

@@ -1,9 +1,10 @@
 use libqdevice::base::{NodeId, NodeName, RingId};
-use libqdevice::report::checks::Finding;
-use libqdevice::report::fix::by_hand;
-use libqdevice::report::{ClusterReport, Code, NodeReport, RENAME_CLUSTER};
+use libqdevice::report::{ClusterReport, Code, NodeReport};
+use qdevice_health::checks::Finding;
+use qdevice_health::fix::by_hand;
+use qdevice_health::judgement::RENAME_CLUSTER;
+use qdevice_system::address::unmapped;
 use std::collections::BTreeMap;
-use tool_common::words;
 
 /// Finds clusters that share a name, and clusters whose nodes use different names.
 pub(super) fn check(clusters: &[ClusterReport]) -> Vec<Finding> {
@@ -85,7 +86,7 @@ type Partition<'a> = (RingId, &'a [NodeId], Vec<&'a NodeName>);
 type Member<'a> = (&'a ClusterReport, &'a NodeReport);
 
 pub(crate) fn ip(node: &NodeReport) -> &str {
-    let address = words::address(&node.address);
+    let address = unmapped(&node.address);
     address.rsplit_once(':').map_or(address, |(ip, _)| ip)
 }
 
@@ -93,7 +94,7 @@ pub(crate) fn ip(node: &NodeReport) -> &str {
 mod tests {
     use super::*;
     use crate::fixture;
-    use libqdevice::report::checks::text;
+    use qdevice_health::checks::text;
 
     fn found(change: impl FnOnce(&mut Vec<ClusterReport>)) -> String {
         let mut clusters = fixture::list().clusters;

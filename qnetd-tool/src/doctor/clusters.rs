@@ -3,14 +3,15 @@ use super::daemon::with_options;
 use super::verdict::Verdict;
 use crate::alarms;
 use libqdevice::base::{Algorithm, NodeId, Vote, shell_command};
-use libqdevice::report::checks::{Finding, Severity, worst};
-use libqdevice::report::fix::by_hand;
-use libqdevice::report::{
-    ClusterDiagnosis, ClusterReport, Code, Failure, Moment, RENAME_CLUSTER, ServerReport,
-    apart_fix, rename_otherwise, same_on_all_nodes,
+use libqdevice::report::{ClusterReport, Code, Failure, Moment, ServerReport, Severity};
+use qdevice_cli::words;
+use qdevice_health::checks::{Finding, worst};
+use qdevice_health::fix::by_hand;
+use qdevice_health::judgement::{
+    ClusterDiagnosis, RENAME_CLUSTER, apart_fix, rename_otherwise, same_on_all_nodes,
 };
+use qdevice_system::address::unmapped;
 use std::collections::BTreeMap;
-use tool_common::words;
 
 /// Finds wrong cluster names, nodes that keep reconnecting, and clients that cannot connect.
 pub(super) fn check(server: &ServerReport, clusters: &[ClusterReport]) -> Vec<Finding> {
@@ -235,9 +236,10 @@ fn is_current(failure: &Failure, now: Moment, clusters: &[ClusterReport]) -> boo
         name.is_none_or(|name| *name == cluster.name)
     };
     let mut own = clusters.iter().filter(is_its);
-    let is_connected = own.clone().flat_map(|cluster| &cluster.nodes).any(|node| {
-        ip(node) == words::address(&failure.address) && node.connected_at_ms > failure.at_ms
-    });
+    let is_connected = own
+        .clone()
+        .flat_map(|cluster| &cluster.nodes)
+        .any(|node| ip(node) == unmapped(&failure.address) && node.connected_at_ms > failure.at_ms);
     let has_only_lost_nodes = |cluster: &ClusterReport| {
         let found = ClusterDiagnosis::of(cluster);
         !found.missing.is_empty() && !found.may_be_rejected()
@@ -254,7 +256,7 @@ fn rejected(failure: &Failure) -> Finding {
         .map(|name| format!(" of cluster \"{}\"", name.escape_debug()));
     let text = format!(
         "{}{} failed at {}: {}",
-        words::address(&failure.address),
+        unmapped(&failure.address),
         cluster.unwrap_or_default(),
         words::local(failure.at_ms),
         failure.text
@@ -315,7 +317,7 @@ mod tests {
     use super::*;
     use crate::fixture;
     use libqdevice::base::NodeId;
-    use libqdevice::report::checks::text;
+    use qdevice_health::checks::text;
 
     fn failure(cluster: &str, address: &str, reason: &str) -> Failure {
         Failure {

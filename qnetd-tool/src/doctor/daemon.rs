@@ -2,16 +2,17 @@
 
 use crate::installed::QNETD;
 use libqdevice::base::{Handover, TlsSupport};
-use libqdevice::report::checks::Finding;
-use libqdevice::report::fix::by_hand;
 use libqdevice::report::{Code, ServerReport};
 use libqdevice::server::QnetdSettings;
+use qdevice_cli::doctor::{is_stopped, without_report};
+use qdevice_health::checks::Finding;
+use qdevice_health::fix::by_hand;
+use qdevice_system::address;
+use qdevice_system::answer::{Failed, Source};
+use qdevice_system::daemon_options::{DaemonOptions, options_file};
+use qdevice_system::supervisor::Supervisor;
 use std::io::ErrorKind;
 use std::net::{Ipv4Addr, TcpListener};
-use tool_common::address;
-use tool_common::answer::{Failed, Source};
-use tool_common::doctor::{DaemonOptions, is_stopped, options_file, without_report};
-use tool_common::supervisor::Supervisor;
 
 pub(crate) const DAEMON: &str = "corosync-qnetd";
 
@@ -153,7 +154,7 @@ fn is_in_use(port: u16) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use libqdevice::report::checks::Severity;
+    use libqdevice::report::Severity;
     use test_support::namespaces::{IsolatedTest, empty};
     use test_support::script::apply;
 

@@ -1,17 +1,17 @@
 //! Checks that the user of the daemon can use its files.
 
 use libqdevice::base::shell_word;
-use libqdevice::certs::OpenTokens;
-use libqdevice::io::os_error::Plain;
 use libqdevice::report::Code;
-use libqdevice::report::checks::Finding;
-use libqdevice::report::fix::{Fix, by_hand};
+use qdevice_cli::doctor::{is_denied, no_permission};
+use qdevice_health::checks::Finding;
+use qdevice_health::fix::{Fix, by_hand};
+use qdevice_pki::certs::OpenTokens;
+use qdevice_system::os_error::Plain;
+use qdevice_system::supervisor::Supervisor;
 use rustix::fs::{StatVfsMountFlags, statvfs};
 use std::fs::{self, Metadata};
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
-use tool_common::doctor::{is_denied, no_permission};
-use tool_common::supervisor::Supervisor;
 
 /// Checks that the daemon's user, and nobody else, can read the private keys.
 pub(super) fn check_access(database: &Path, user: (u32, u32)) -> Option<Finding> {
@@ -194,7 +194,7 @@ const MIN_FREE: u64 = 1 << 20;
 #[cfg(test)]
 mod tests {
     use super::*;
-    use libqdevice::report::checks::Severity;
+    use libqdevice::report::Severity;
     use std::os::unix::fs::{PermissionsExt as _, chown};
     use std::process::Command;
     use test_support::namespaces::IsolatedTest;

@@ -24,26 +24,27 @@ pub(crate) use daemon::DAEMON;
 pub(crate) use verdict::Verdict;
 
 use crate::installed::QNETD;
-use corosync_net_certutil::{ServerCertificates, check_moved};
 use daemon::{check_daemon, check_tls};
 use libqdevice::base::TlsSupport;
-use libqdevice::ipc::QnetdJson;
-use libqdevice::report::checks::{Finding, Severity, worst};
-use libqdevice::report::fix::by_hand;
-use libqdevice::report::{ClusterList, ClusterReport, Code, ServerReport};
+use libqdevice::report::{ClusterList, ClusterReport, Code, ServerReport, Severity};
 use libqdevice::server::QnetdSettings;
+use qdevice_cli::doctor;
+use qdevice_cli::tool::Exit;
+use qdevice_health::checks::{Finding, worst};
+use qdevice_health::fix::by_hand;
+use qdevice_pki::{ServerCertificates, check_moved};
+use qdevice_system::address::is_own_address;
+use qdevice_system::answer::{Failed, Source};
+use qdevice_system::daemon_options;
+use qdevice_system::daemon_options::DaemonOptions;
+use qdevice_system::deadline::{self, Question, ask};
+use qdevice_system::ipc::QnetdJson;
+use qdevice_system::{Format, program};
 use std::cmp::Reverse;
 use std::fs;
 use std::net::IpAddr;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
-use tool_common::address::is_own_address;
-use tool_common::answer::{Failed, Source};
-use tool_common::cli::Format;
-use tool_common::deadline::{self, Question, ask};
-use tool_common::doctor::{self, DaemonOptions};
-use tool_common::program;
-use tool_common::tool::Exit;
 
 /// Directories and port that the checks of the server use.
 #[derive(Debug, Clone)]
@@ -137,7 +138,7 @@ impl Diagnosis {
 
 /// Runs the checks. `socket` is that of the command line.
 pub(crate) fn diagnose(socket: &Path, checks: Checks) -> Diagnosis {
-    let socket = doctor::qnetd_socket(socket);
+    let socket = daemon_options::qnetd_socket(socket);
     let daemon = Source::at(&socket);
     let places = Places::of(daemon);
     let reply = match checks {
@@ -198,10 +199,13 @@ fn examine(
     };
     let of_files = ask_files(places, daemon, status, checks);
     // This check may run a program, for which a late answer would leave no time.
-    let pending = doctor::check_pending_options(daemon, DAEMON);
+    let pending = daemon_options::check_pending_options(daemon, DAEMON);
 
     let mut findings = Vec::from_iter(boot.answer().ok().flatten());
-    findings.extend(doctor::check_options(DAEMON, qnetd::check_options));
+    findings.extend(daemon_options::check_options(
+        DAEMON,
+        daemon_options::qnetd::check_options,
+    ));
     findings.extend(status.map(check_tls));
     for question in of_files.into_iter().chain(of_machine) {
         findings.extend(question.answer().unwrap_or_default());
@@ -217,7 +221,7 @@ fn examine(
     }
     findings.extend(pending);
     findings.extend(daemon::check_handover(daemon));
-    findings.extend(doctor::check_option_files("/etc".as_ref(), DAEMON));
+    findings.extend(daemon_options::check_option_files("/etc".as_ref(), DAEMON));
     findings
 }
 
@@ -319,7 +323,7 @@ fn judge_clock(answer: &[u8]) -> Option<Finding> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use libqdevice::report::checks::Severity;
+    use libqdevice::report::Severity;
 
     #[test]
     fn clock_without_ntp_is_a_warning() {

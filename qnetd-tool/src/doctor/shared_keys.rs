@@ -2,11 +2,11 @@
 //! revoked alone.
 
 use libqdevice::base::{Fingerprint, NodeId, shell_word};
-use libqdevice::report::checks::Finding;
-use libqdevice::report::fix::by_hand;
 use libqdevice::report::{ClusterReport, Code};
+use qdevice_cli::words;
+use qdevice_health::checks::Finding;
+use qdevice_health::fix::by_hand;
 use std::collections::BTreeMap;
-use tool_common::words;
 
 /// `owners` has the certificates that were issued to one node each.
 pub(super) fn check(

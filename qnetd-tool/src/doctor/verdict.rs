@@ -6,8 +6,8 @@
 
 use libqdevice::base::{Algorithm, NodeId};
 use libqdevice::report::{ClusterReport, NodeReport};
+use qdevice_system::address;
 use std::net::IpAddr;
-use tool_common::address;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Verdict {

@@ -3,11 +3,11 @@
 use super::{MANAGER, Qnetd, ROOT};
 use crate::ipc;
 use libqdevice::base::{ClusterName, NodeId, TlsSupport};
-use libqdevice::io::clock::heading;
-use libqdevice::ipc::Split;
-use libqdevice::notify::bus::{Call, authorize, path, reload_certificates};
 use libqdevice::report::{ClusterReport, Moment};
 use libqdevice::server::{Event, Server};
+use qdevice_system::clock::heading;
+use qdevice_system::ipc::Split;
+use qdevice_system::notify::bus::{Call, authorize, path, reload_certificates};
 use std::fmt::Display;
 use zbus::fdo::{self, Error};
 use zbus::zvariant::ObjectPath;

@@ -6,20 +6,20 @@
 mod methods;
 mod objects;
 
-use crate::cli::Cli;
 use crate::event_publisher::HubRequest;
 use crate::failures::Failures;
 use libqdevice::base::ClusterName;
-use libqdevice::events::{ClusterHealth, EventKind, Record};
-use libqdevice::io::clock::wall_moment;
-use libqdevice::notify::Subscriber;
-use libqdevice::notify::bus::{
-    self, BusService, Call, Interface, Listeners, Object, Objects, ask, instance_id, path,
-};
-use libqdevice::report::phrases::tls_word;
+use libqdevice::base::phrases::tls_word;
 use libqdevice::report::{Certificate, ClusterReport, HealthLevel, Moment};
 use libqdevice::server::{self, Cursor, Server};
 use objects::of_cluster;
+use qdevice_health::events::{ClusterHealth, EventKind, Record};
+use qdevice_system::clock::wall_moment;
+use qdevice_system::daemon_options::qnetd::Cli;
+use qdevice_system::notify::Subscriber;
+use qdevice_system::notify::bus::{
+    self, BusService, Call, Interface, Listeners, Object, Objects, ask, instance_id, path,
+};
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem::take;
 use std::sync::Arc;

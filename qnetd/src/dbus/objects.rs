@@ -2,10 +2,10 @@
 
 use super::{ROOT, micros};
 use libqdevice::base::{ClusterName, TieBreaker, Vote, VoteReason};
-use libqdevice::events::NO_VOTE;
-use libqdevice::notify::bus::{Interface, Objects, numbers, path};
 use libqdevice::report::{ClusterReport, HealthLevel, NodeReport};
 use libqdevice::vote::Finding;
+use qdevice_health::events::NO_VOTE;
+use qdevice_system::notify::bus::{Interface, Objects, numbers, path};
 
 const CLUSTER: &str = "org.corosync.Qnetd1.Cluster";
 const NODE: &str = "org.corosync.Qnetd1.Node";

@@ -4,16 +4,16 @@
 use super::Hub;
 use crate::event_publisher;
 use libqdevice::base::{ClusterName, Millis, Time};
-use libqdevice::events::{
-    ClusterHealth, Delivery, Event, EventKind, KnownClusters, StoredAlarms, UnknownCluster,
-};
-use libqdevice::io::background_file::{BackgroundFile, HEALTH};
-use libqdevice::io::log::tell;
-use libqdevice::io::{clock, disk_work};
-use libqdevice::ipc::Reply;
-use libqdevice::notify::hooks::HookControl;
 use libqdevice::report::Moment;
 use libqdevice::server::QnetdSettings;
+use qdevice_health::events::{
+    ClusterHealth, Delivery, Event, EventKind, KnownClusters, StoredAlarms, UnknownCluster,
+};
+use qdevice_system::background_file::{BackgroundFile, HEALTH};
+use qdevice_system::ipc::Reply;
+use qdevice_system::log::tell;
+use qdevice_system::notify::hooks::HookControl;
+use qdevice_system::{clock, disk_work};
 
 impl Hub {
     /// Opens the health file, and restores the known clusters and the mail state that the previous
@@ -137,9 +137,9 @@ const HEALTH_PAUSE: Millis = Millis(2);
 mod tests {
     use super::*;
     use crate::event_publisher::EventPublisher;
-    use libqdevice::events::{RejectionLimit, Source};
-    use libqdevice::notify::hooks::{self, HookOptions};
     use libqdevice::server::{Server, ServerConfig};
+    use qdevice_health::events::{RejectionLimit, Source};
+    use qdevice_system::notify::hooks::{self, HookOptions};
     use std::time::Duration;
 
     #[test]

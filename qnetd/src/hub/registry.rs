@@ -2,9 +2,9 @@
 
 use super::Hub;
 use libqdevice::base::{ClusterName, Millis, Time};
-use libqdevice::io::background_file::{BackgroundFile, Purpose};
-use libqdevice::io::clock;
 use libqdevice::server::{QnetdSettings, StoredRegistry};
+use qdevice_system::background_file::{BackgroundFile, Purpose};
+use qdevice_system::clock;
 
 impl Hub {
     /// Restores the registry of the previous process. Later changes are saved to the same file.

@@ -1,12 +1,12 @@
 use chrono::{DateTime, Utc};
 use libqdevice::base::Fingerprint;
-use libqdevice::certs::{
-    AUTHORITY_NICKNAME, Access, Authority, CertError, CertifiedName, Credential, Database, KeyKind,
-    Request, SERVER_NICKNAME, Side, fingerprint, generate_key,
-};
 use openssl::bn::BigNum;
 use openssl::hash::MessageDigest;
 use openssl::x509::{X509, X509Ref};
+use qdevice_pki::certs::{
+    AUTHORITY_NICKNAME, Access, Authority, CertError, CertifiedName, Credential, Database, KeyKind,
+    Request, SERVER_NICKNAME, Side, fingerprint, generate_key,
+};
 use std::path::Path;
 use std::process::Command;
 

@@ -3,8 +3,8 @@
 use crate::keys::Keys;
 use crate::support::{Client, Daemon, TestEnv};
 use libqdevice::base::{NodeId, NodeProfile, RingAddresses, RingId, TlsSupport, Vote};
-use libqdevice::certs::{AUTHORITY_FILE, text_and_pem};
 use libqdevice::wire::{Init, InitReply, Message, NodeListKind, OptType, PreInit, ReplyErrorCode};
+use qdevice_pki::certs::{AUTHORITY_FILE, text_and_pem};
 use std::fs;
 use std::io::{Read, Write};
 use std::time::{Duration, Instant};

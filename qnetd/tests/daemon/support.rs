@@ -1,6 +1,6 @@
 use libqdevice::base::{Millis, NodeId, NodeList, RingId};
-use libqdevice::io::ipc_client;
 use libqdevice::wire::{Deframer, Echo, Init, Message, NodeListKind, NodeListReport, PreInit};
+use qdevice_system::ipc_client;
 use std::io::{ErrorKind, Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::path::PathBuf;

@@ -3,9 +3,9 @@
 use crate::keys::{Keys, fingerprint_of};
 use crate::support::{Client, Daemon, PROGRAM, TestEnv, is_installed, output, stderr};
 use chrono::{TimeDelta, Utc};
-use libqdevice::certs::{Credential, twin_fingerprint};
 use libqdevice::wire::{Echo, Message, Plain, PreInit};
 use openssl::ssl::{Ssl, SslContext, SslMethod, SslStream, SslVerifyMode};
+use qdevice_pki::certs::{Credential, twin_fingerprint};
 use rustix::net::sockopt::set_socket_linger;
 use std::fs;
 use std::io::{ErrorKind, Read as _, Write as _};

@@ -1,6 +1,6 @@
 //! Certificates of an arbiter that runs in namespaces of its own.
 
-use libqdevice::certs::{
+use qdevice_pki::certs::{
     AUTHORITY_NICKNAME, Authority, Database, KeyKind, SERVER_NICKNAME, Side, generate_key,
     key_number,
 };

@@ -2,10 +2,10 @@
 
 use crate::fake::{ClusterEvent, FakeCorosync};
 use clap::{Arg, ArgAction, ArgMatches, Command, value_parser};
-use corosync_qdevice::cli::Options;
 use corosync_qdevice::run::daemon;
 use libqdevice::client::{CmapValue, QdeviceSettings};
-use libqdevice::io::log::{Debug, Place};
+use qdevice_system::daemon_options::qdevice::Options;
+use qdevice_system::log::{Debug, Place};
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::io::BufRead;

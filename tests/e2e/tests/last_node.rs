@@ -6,7 +6,7 @@
 use e2e::authority::{TLS, new_authority};
 use e2e::stage::{LEFT, Programs, Signal, TOGETHER, Testbed};
 use libqdevice::base::{Millis, RingId};
-use libqdevice::io::clock;
+use qdevice_system::clock;
 use std::fs;
 use std::net::UdpSocket;
 use std::path::PathBuf;

@@ -1,7 +1,7 @@
 use libqdevice::client::{QdeviceSettings, split_command};
-use libqdevice::ipc::{QdeviceRequest, QnetdRequest, Status};
 use libqdevice::server::QnetdSettings;
 use libqdevice::settings::Settings;
+use qdevice_system::ipc::{QdeviceRequest, QnetdRequest, Status};
 
 /// Parses a request line of either daemon, and the status line of a reply.
 pub fn ipc_line(data: &[u8]) {

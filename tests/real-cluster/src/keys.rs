@@ -7,13 +7,12 @@ use crate::host::Host;
 use crate::program::Side;
 use anyhow::{Context as _, Result};
 use chrono::{DateTime, Utc};
-use libqdevice::certs::{
+use qdevice_pki::certs::{
     self, AUTHORITY_NICKNAME, Authority, CLUSTER_NICKNAME, CertError, CertifiedName, Credential,
     Database, KeyKind, Request, SERVER_NICKNAME, generate_key,
 };
-use std::fmt;
-use std::fs;
 use std::path::Path;
+use std::{fmt, fs};
 
 /// Path of the server's certificate database on its host.
 pub const SERVER_DB: &str = "/etc/corosync/qnetd/nssdb";

@@ -10,9 +10,9 @@ use crate::daemon::Daemon;
 use crate::interrupt;
 use crate::quorum_status::QuorumStatus;
 use anyhow::{Context as _, Result};
-use corosync_qdevice::corosync::ffi::Cpg;
-use corosync_qdevice::corosync::{CsError, Event};
-use libqdevice::io::proxmox;
+use qdevice_corosync::ffi::Cpg;
+use qdevice_corosync::{CsError, Event};
+use qdevice_system::proxmox;
 use std::fs;
 use std::time::Duration;
 

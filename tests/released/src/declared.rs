@@ -1,11 +1,11 @@
 //! Names in the tables that the programs are made from.
 
 use crate::Names;
-use libqdevice::certs::KeyKind;
 use libqdevice::client::QdeviceSettings;
-use libqdevice::ipc::{QdeviceRequest, QnetdRequest};
 use libqdevice::server::QnetdSettings;
 use libqdevice::settings::Settings;
+use qdevice_pki::certs::KeyKind;
+use qdevice_system::ipc::{QdeviceRequest, QnetdRequest};
 use std::path::Path;
 use test_support::bus::{actions, top};
 

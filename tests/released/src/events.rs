@@ -5,8 +5,8 @@ use libqdevice::base::{
     AboutNode, Algorithm, Change, DisconnectReason, Heuristics, NodeId, Protection, Quorate,
     RejectReason, RingId, ServerLoss, TieBreaker, Vote, VoteReason,
 };
-use libqdevice::events::{Event, EventKind, NO_VOTE, Record, Source};
 use libqdevice::report::{ForcedEnd, ForcedState, HealthLevel, HealthState};
+use qdevice_health::events::{Event, EventKind, NO_VOTE, Record, Source};
 use serde_json::Value;
 
 /// Returns the events. Each word of a field is in one of them.
@@ -176,7 +176,7 @@ fn word(table: &'static [(&str, &str)], turn: usize) -> &'static str {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use libqdevice::notify::bus::signal;
+    use qdevice_system::notify::bus::signal;
 
     #[test]
     fn signals_have_released_arguments() {

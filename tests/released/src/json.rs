@@ -1,11 +1,11 @@
 //! Fields of the JSON output that `docs/json-schema.json` does not describe: those of the events,
 //! and the reports about certificates.
 
-use crate::Names;
-use crate::events;
 use crate::samples::TEXT;
+use crate::{Names, events};
 use anyhow::{Context, Result};
-use corosync_net_certutil::{Env, ServerCertificates, qdevice_net_certutil, qnetd_certutil};
+use corosync_net_certutil::{qdevice_net_certutil, qnetd_certutil};
+use qdevice_pki::{Env, ServerCertificates};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;

@@ -1,6 +1,6 @@
 //! Everything that scripts and other programs use, according to the snapshot, still exists.
 
-use libqdevice::certs::{CertError, Database};
+use qdevice_pki::certs::{CertError, Database};
 use released::{Names, missing, today};
 use std::fs;
 use std::path::Path;

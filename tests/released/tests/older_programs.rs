@@ -7,8 +7,9 @@
 
 use e2e::stage::{Programs, Signal, Testbed};
 use libqdevice::base::Millis;
-use libqdevice::io::clock;
-use libqdevice::report::{DeviceReport, judge};
+use libqdevice::report::DeviceReport;
+use qdevice_health::judgement::judge;
+use qdevice_system::clock;
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::io::{BufRead as _, BufReader, Write as _};

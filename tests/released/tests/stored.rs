@@ -3,18 +3,19 @@
 
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
-use corosync_net_certutil::{Env, ServerCertificates, qdevice_net_certutil, qnetd_certutil};
+use corosync_net_certutil::{qdevice_net_certutil, qnetd_certutil};
 use e2e::stage::{Programs, Testbed};
 use libqdevice::base::{ClusterName, NodeId, NodeList, RingId, Time, Vote};
-use libqdevice::certs::{JoinToken, OpenTokens, Side, read_deny_list};
 use libqdevice::client::{CmapSnapshot, LastServers, LeftVote};
-use libqdevice::events::{
-    ClusterHealth, Delivery, Errand, KnownClusters, NodeProblems, Outbox, Source, StoredAlarms,
-};
-use libqdevice::report::checks::{Severity, worst};
-use libqdevice::report::{HealthLevel, Moment};
+use libqdevice::report::{HealthLevel, Moment, Severity};
 use libqdevice::server::{Action, Event, Memory, PeerId, Server, ServerConfig};
 use libqdevice::wire::{Init, Message, NodeListKind, NodeListReport, PreInit};
+use qdevice_health::checks::worst;
+use qdevice_health::events::{
+    ClusterHealth, Delivery, Errand, KnownClusters, NodeProblems, Outbox, Source, StoredAlarms,
+};
+use qdevice_pki::certs::{JoinToken, OpenTokens, Side, read_deny_list};
+use qdevice_pki::{Env, ServerCertificates};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;

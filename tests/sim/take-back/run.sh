@@ -30,7 +30,7 @@ search_statements() { search_worlds --statements; }
 search_tls_worlds() { search_worlds --tls; }
 
 search_files() {
-    cargo test -p libqdevice --lib no_advice_allows_split_brain 2>&1 | grep -A 1 'panicked at' | tail -n 1 | grep .
+    cargo test -p qdevice-system --lib no_advice_allows_split_brain 2>&1 | grep -A 1 'panicked at' | tail -n 1 | grep .
 }
 
 search_states() {

@@ -131,17 +131,41 @@ fn layers_reject_each_form_of_a_use() {
     for file in ["libqdevice/src/wire/mod.rs", "libqdevice/src/wire.rs"] {
         for (bad, message) in [
             (
-                "use crate::{base::Time,\nio::Clock};",
-                ":2: wire must not use io",
+                "use crate::{base::Time,\nvote::Judge};",
+                ":2: wire must not use vote",
             ),
-            ("use super::io::Clock;", "wire must not use io"),
-            ("fn f() { dbg!(crate::io::now()); }", "wire must not use io"),
-            ("crate::tell!(Info, \"text\");", "wire must not use io"),
+            ("use super::vote::Judge;", "wire must not use vote"),
+            (
+                "fn f() { dbg!(crate::vote::f()); }",
+                "wire must not use vote",
+            ),
             ("use crate::*;", "wire must not use the whole crate"),
         ] {
             trial.finds(file, good, bad, message);
         }
     }
+}
+
+#[test]
+fn pure_crates_reject_the_system() {
+    let trial = Trial::of("pure crates");
+    for name in ["libqdevice", "crates/health"] {
+        trial.write(format!("{name}/Cargo.toml"), "[dependencies]\n");
+        trial.write(format!("{name}/src/lib.rs"), "");
+    }
+    for (bad, message) in [
+        ("use std::{fmt, fs::File};", "std::fs"),
+        ("fn f() { std::thread::park(); }", "std::thread"),
+    ] {
+        trial.finds("crates/health/src/a.rs", "use std::fmt;", bad, message);
+    }
+    let good = "[dependencies]\nserde.workspace = true\n\n[dev-dependencies]\ntokio = \"1\"\n";
+    trial.finds(
+        "libqdevice/Cargo.toml",
+        good,
+        "[dependencies]\ntokio = \"1\"\n",
+        "tokio",
+    );
 }
 
 #[test]

@@ -1,6 +1,6 @@
 use super::unknown::no_permission;
 use libqdevice::report::Code;
-use libqdevice::report::checks::Finding;
+use qdevice_health::checks::Finding;
 
 /// Returns the findings about a database, or a single one if the caller may not read it.
 pub fn of_certificate_check(findings: Vec<Finding>, database: &str) -> Vec<Finding> {

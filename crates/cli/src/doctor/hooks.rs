@@ -2,17 +2,17 @@
 
 use super::output::Report;
 use super::unknown::no_permission;
-use crate::answer::Source;
 use crate::cli::Context;
 use crate::tool::Exit;
 use crate::words;
-use libqdevice::events::EventKind;
-use libqdevice::io::clock;
-use libqdevice::ipc::QdeviceJson;
-use libqdevice::notify::hooks;
-use libqdevice::report::checks::Finding;
-use libqdevice::report::fix::by_hand;
 use libqdevice::report::{Code, HookReport, HookRun, HooksReport};
+use qdevice_health::checks::Finding;
+use qdevice_health::events::EventKind;
+use qdevice_health::fix::by_hand;
+use qdevice_system::answer::Source;
+use qdevice_system::clock;
+use qdevice_system::ipc::QdeviceJson;
+use qdevice_system::notify::hooks;
 use std::io::ErrorKind;
 use std::path::Path;
 

@@ -2,16 +2,11 @@
 
 mod certificates;
 mod hooks;
-mod options;
 mod output;
 mod unknown;
 
 pub use certificates::of_certificate_check;
 pub use hooks::{check_hooks, test_hooks};
-pub use options::{
-    DaemonOptions, check_option_files, check_options, check_pending_options, options_file,
-    qdevice_socket, qnetd_socket,
-};
 pub use output::{Report, describe, run, with_fix};
 pub use unknown::{
     check_late_sources, is_denied, is_stopped, is_unchecked, no_permission, without_report,

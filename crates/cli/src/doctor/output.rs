@@ -1,13 +1,11 @@
 //! Prints the findings of a doctor: errors first, and a summary last.
 
-use crate::cli::Format;
-use crate::deadline;
-use crate::problem::{FIX_LABEL, fix_sentence};
 use crate::screen::Screen;
 use crate::tool::{Exit, print, print_json};
-use libqdevice::io::clock;
-use libqdevice::report::checks::{self, Finding, Severity};
-use libqdevice::report::{Code, Heading};
+use libqdevice::report::{Code, Heading, Severity};
+use qdevice_health::checks::{self, Finding};
+use qdevice_system::problem::{FIX_LABEL, fix_sentence};
+use qdevice_system::{Format, clock, deadline};
 use serde::Serialize;
 use std::cmp::Reverse;
 use std::io::{self, IsTerminal as _, Write as _};
@@ -128,7 +126,7 @@ pub fn describe(finding: &Finding, screen: Screen) -> String {
 mod tests {
     use super::*;
     use libqdevice::report::Moment;
-    use libqdevice::report::fix::by_hand;
+    use qdevice_health::fix::by_hand;
 
     #[test]
     fn errors_come_first_and_the_summary_last() {

@@ -1,12 +1,12 @@
 //! Findings for checks that could not look at their subject.
 
-use crate::answer::Failed;
-use crate::deadline::late_sources;
-use crate::supervisor::Supervisor;
-use libqdevice::io::os_error::Plain;
 use libqdevice::report::Code;
-use libqdevice::report::checks::Finding;
-use libqdevice::report::fix::by_hand;
+use qdevice_health::checks::Finding;
+use qdevice_health::fix::by_hand;
+use qdevice_system::answer::Failed;
+use qdevice_system::deadline::late_sources;
+use qdevice_system::os_error::Plain;
+use qdevice_system::supervisor::Supervisor;
 use std::fmt::Display;
 use std::io;
 

@@ -9,13 +9,13 @@ pub(crate) mod samples;
 
 pub use page::{Family, Page, Seconds};
 
-use crate::answer::{Failed, Source};
-use crate::cli::{Context, Format};
-use crate::deadline::{self, TimeoutOption};
+use crate::cli::Context;
 use crate::metrics_output::{MetricsOutput, loopback};
 use crate::tool::{Exit, print, print_json};
-use libqdevice::io::clock;
-use libqdevice::io::os_error::Plain;
+use qdevice_system::answer::{Failed, Source};
+use qdevice_system::deadline::{self, TimeoutOption};
+use qdevice_system::os_error::Plain;
+use qdevice_system::{Format, clock};
 use std::io;
 use std::net::SocketAddr;
 

@@ -1,6 +1,7 @@
 use crate::words;
 use libqdevice::base::{RingId, escape_controls, is_unprintable};
 use libqdevice::report::Moment;
+use qdevice_system::address::unmapped;
 use serde_json::Value;
 use std::io::{self, Write};
 
@@ -55,7 +56,7 @@ pub(super) fn event(text: &str) -> Option<String> {
     for (key, value) in first.into_iter().chain(event) {
         let whole = shown(&value);
         let text = if key == "address" {
-            words::address(&whole)
+            unmapped(&whole)
         } else {
             &whole
         };

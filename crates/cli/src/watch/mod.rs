@@ -7,11 +7,11 @@ mod line;
 
 pub use frame::Frame;
 
-use crate::answer::{Failed, Source};
-use crate::cli::Format;
 use crate::screen::Screen;
 use crate::tool::{Exit, Tool};
 use line::{Lines, event};
+use qdevice_system::Format;
+use qdevice_system::answer::{Failed, Source};
 use std::collections::VecDeque;
 use std::io::{self, Write};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};

@@ -1,5 +1,5 @@
 use super::{ConnectFault, DISPATCH_ALL, LoadFault, borrowed_fd, dispatched, library, text_of};
-use crate::corosync::CsError;
+use crate::CsError;
 use libqdevice::client::CmapValue;
 use std::cell::RefCell;
 use std::ffi::{CStr, CString, c_char, c_int, c_void};

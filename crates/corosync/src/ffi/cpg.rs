@@ -1,5 +1,5 @@
 use super::{ConnectFault, DISPATCH_ALL, LoadFault, borrowed_fd, dispatched, entries, library};
-use crate::corosync::{CsError, Event};
+use crate::{CsError, Event};
 use libqdevice::base::NodeId;
 use std::cell::RefCell;
 use std::ffi::{c_int, c_void};

@@ -3,7 +3,7 @@
 //! libvotequorum rejects empty names, so this request is sent without it. [C: `ipc_votequorum.h`,
 //! qbipcc.h]
 
-use crate::corosync::CsError;
+use crate::CsError;
 use std::ffi::{c_char, c_void};
 use std::ptr::NonNull;
 

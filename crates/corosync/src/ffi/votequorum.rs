@@ -1,7 +1,7 @@
 use super::{
     ConnectFault, DISPATCH_ALL, LoadFault, borrowed_fd, dispatched, entries, library, text_of,
 };
-use crate::corosync::{CsError, Event};
+use crate::{CsError, Event};
 use libqdevice::base::{NodeId, NodeInfo, NodeList, NodeState, Quorate, RingId};
 use std::cell::RefCell;
 use std::ffi::{CStr, c_char, c_int, c_uint, c_void};

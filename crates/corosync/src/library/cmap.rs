@@ -1,8 +1,8 @@
 use super::thread::Connection;
-use crate::corosync::ffi::{Cmap, ConnectFault, Track};
-use crate::corosync::{CsError, Event, FollowFault, Service};
+use crate::ffi::{Cmap, ConnectFault, Track};
+use crate::{CsError, Event, FollowFault, Service};
 use libqdevice::client::{CmapSnapshot, CmapValue};
-use libqdevice::io::log::tell;
+use qdevice_system::log::tell;
 use std::ffi::CStr;
 use std::os::fd::BorrowedFd;
 use std::sync::Arc;

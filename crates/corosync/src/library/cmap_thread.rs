@@ -7,8 +7,8 @@
 
 use super::cmap::CmapClient;
 use super::thread::ConnectionThread;
-use crate::corosync::ffi::ConnectFault;
-use crate::corosync::{CsError, Event, FollowFault};
+use crate::ffi::ConnectFault;
+use crate::{CsError, Event, FollowFault};
 use libqdevice::base::NodeId;
 use libqdevice::client::{CmapSnapshot, node_addresses};
 use std::collections::BTreeSet;

@@ -1,7 +1,7 @@
 use super::thread::Connection;
-use crate::corosync::ffi::{ConnectFault, Cpg};
-use crate::corosync::{CsError, Event};
-use libqdevice::io::log::tell;
+use crate::ffi::{ConnectFault, Cpg};
+use crate::{CsError, Event};
+use qdevice_system::log::tell;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use std::collections::BTreeSet;
 use std::os::fd::BorrowedFd;

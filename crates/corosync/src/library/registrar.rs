@@ -5,8 +5,8 @@
 //! must not exit either, because corosync would then reply to a connection that it has already
 //! freed. See "A registration outlives its connection" in docs/design/upstream-defects.md.
 
-use crate::corosync::CsError;
-use crate::corosync::ffi::{ConnectFault, NamelessDevice, Votequorum};
+use crate::CsError;
+use crate::ffi::{ConnectFault, NamelessDevice, Votequorum};
 use std::ffi::{CStr, CString};
 use tokio::task::{JoinHandle, spawn_blocking};
 

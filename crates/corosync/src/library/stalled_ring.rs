@@ -14,8 +14,8 @@
 //! Unregistering has the same effect as a withdrawal, so this module can never cause a vote to be
 //! cast.
 
-use crate::corosync::ffi::Info;
-use crate::corosync::{CsError, Event, Poll};
+use crate::ffi::Info;
+use crate::{CsError, Event, Poll};
 use libqdevice::base::{Millis, Quorate, Time};
 
 /// Tracks whether corosync is completing its rings, based on its notifications and the results of

@@ -3,14 +3,13 @@
 //! The libraries are not thread safe, and a call to cmap can block for half a minute. So each
 //! connection has its own thread, which waits for notifications and for jobs.
 
-use crate::corosync::CsError;
+use crate::CsError;
 use rustix::event::{EventfdFlags, PollFd, PollFlags, eventfd, poll};
 use rustix::io::{Errno, read, write};
-use std::io;
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, Sender, TryRecvError, channel};
-use std::thread;
+use std::{io, thread};
 use tokio::sync::oneshot;
 
 /// Connection owned by a [`ConnectionThread`].

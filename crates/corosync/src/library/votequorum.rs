@@ -1,15 +1,15 @@
 use super::registrar::register;
 use super::stalled_ring::{RingProgress, Step, may_unregister};
 use super::thread::Connection;
-use crate::corosync::ffi::{ConnectFault, Info, NamelessDevice, Votequorum};
-use crate::corosync::{
+use crate::ffi::{ConnectFault, Info, NamelessDevice, Votequorum};
+use crate::{
     CsError, Devices, Event, LeaveFault, MasterWins, Poll, RegisterFault, Registration, Service,
 };
 use libqdevice::base::{NodeId, NodeState, RingId};
 use libqdevice::client::RunningVotes;
-use libqdevice::io::log::tell;
-use libqdevice::io::{clock, sbd};
 use libqdevice::vote::{NodeVotes, VoteFacts, WaitForAll};
+use qdevice_system::log::tell;
+use qdevice_system::{clock, sbd};
 use std::collections::BTreeSet;
 use std::ffi::CString;
 use std::os::fd::BorrowedFd;

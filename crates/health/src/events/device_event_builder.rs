@@ -1,11 +1,11 @@
 use super::health::{NodeHealth, Troubles};
 use super::{Event, EventKind, NO_VOTE};
-use crate::base::{
+use libqdevice::base::{
     Change, ClusterName, Heuristics, NodeId, NodeList, NodeName, NodeNames, Quorate, RingId,
     ServerLoss, Time, Vote, VoteReason,
 };
-use crate::client::Notice;
-use crate::report::{DeviceReport, ForcedEnd, ForcedState, HealthLevel};
+use libqdevice::client::Notice;
+use libqdevice::report::{DeviceReport, ForcedEnd, ForcedState, HealthLevel};
 use std::mem::{replace, take};
 
 /// Converts notices of `corosync-qdevice` and notifications of corosync into events for D-Bus and
@@ -253,7 +253,7 @@ impl DeviceEventBuilder {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::client::{LinkFault, Reason};
+    use libqdevice::client::{LinkFault, Reason};
 
     const RING: RingId = RingId::new(1, 8);
 

@@ -1,8 +1,8 @@
 use super::health::Course;
-use crate::base::{
+use crate::Problem;
+use libqdevice::base::{
     AboutNode, Algorithm, Change, ClusterName, NodeId, NodeName, Protection, RingId, TieBreaker,
 };
-use crate::report::Problem;
 use serde::{Serialize, Serializer};
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -64,7 +64,7 @@ impl Source {
 mod tests {
     use super::super::EventKind;
     use super::*;
-    use crate::base::{Change, NodeId, RingId};
+    use libqdevice::base::{Change, NodeId, RingId};
 
     #[test]
     fn record_json_format_is_stable() {

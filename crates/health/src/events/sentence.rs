@@ -1,9 +1,9 @@
 //! Descriptions of events as sentences, for hooks that send mail and for `watch`.
 
 use super::{Event, EventKind};
-use crate::base::{NodeNames, Vote, VoteReason};
-use crate::report::HealthLevel;
-use crate::report::phrases::with_port;
+use libqdevice::base::phrases::with_port;
+use libqdevice::base::{NodeNames, Vote, VoteReason};
+use libqdevice::report::HealthLevel;
 use std::fmt;
 
 impl fmt::Display for Event {

@@ -1,11 +1,11 @@
 //! Events of the server, from its notices.
 
 use super::{Event, EventKind, NO_VOTE};
-use crate::base::{
+use libqdevice::base::{
     AboutNode, Change, ClusterName, DisconnectReason, Heuristics, NodeId, RejectReason, RingId,
     Time, Trigger, Vote, VoteReason,
 };
-use crate::server::{ClientInfo, Notice, Refusal, VoteChange};
+use libqdevice::server::{ClientInfo, Notice, Refusal, VoteChange};
 use std::collections::BTreeMap;
 
 /// Returns the events that a notice reports, in order.
@@ -297,9 +297,9 @@ const REJECTION_INTERVAL_MS: u64 = 1000;
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::base::{Algorithm, NodeNames, Protection, Quorate, TieBreaker};
-    use crate::server::Cause;
-    use crate::vote::Finding;
+    use libqdevice::base::{Algorithm, NodeNames, Protection, Quorate, TieBreaker};
+    use libqdevice::server::Cause;
+    use libqdevice::vote::Finding;
 
     const RING: RingId = RingId::new(1, 8);
 

@@ -1,22 +1,23 @@
 //! Forecast: what each single failure of a cluster would lead to, and after how long.
 //!
-//! The judges of the server decide on a [`Simulation`](crate::vote::Simulation). The times follow
-//! from the timeouts of corosync and from [`vote_times`](crate::base::vote_times).
+//! The judges of the server decide on a [`Simulation`](libqdevice::vote::Simulation). The times follow
+//! from the timeouts of corosync and from [`vote_times`](libqdevice::base::vote_times).
 //!
 //! A node knows only its own side. The forecast assumes that the other members have the same
 //! settings and a fast link to the servers. It takes from votequorum whether they reach the
 //! servers. It does not assume that their heuristics have the same results or run times.
 
+mod report;
 mod state;
 #[cfg(test)]
 mod tests;
 mod times;
 
-use crate::base::{Heuristics, NodeId, Vote};
-use crate::report::{
-    DeviceReport, Forecast, Heading, HeuristicsMode, HeuristicsRun, Prediction, QuorumView,
-    SingleFailure, judge,
-};
+pub use report::{Forecast, Prediction, SingleFailure};
+
+use crate::judgement::judge;
+use libqdevice::base::{Heuristics, NodeId, Vote};
+use libqdevice::report::{DeviceReport, Heading, HeuristicsMode, HeuristicsRun, QuorumView};
 use state::{Cluster, State};
 use std::collections::{BTreeMap, BTreeSet};
 use times::{Span, Times};

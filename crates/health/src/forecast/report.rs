@@ -1,6 +1,7 @@
-use super::checks::Finding;
-use super::{Heading, Health};
-use crate::base::NodeId;
+use crate::checks::Finding;
+use crate::judgement::Health;
+use libqdevice::base::NodeId;
+use libqdevice::report::Heading;
 use serde::{Deserialize, Serialize};
 
 /// Output of `corosync-qdevice-tool forecast --json`: every single failure of the cluster as it
@@ -39,7 +40,7 @@ pub struct Forecast {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Prediction {
-    pub failure: Failure,
+    pub failure: SingleFailure,
     /// Nodes that are quorate afterwards.
     pub go_on: Vec<NodeId>,
     /// Expected time until these nodes are quorate again. 0 if the failure does not interrupt them,
@@ -67,21 +68,19 @@ impl Prediction {
     pub fn serving_parts(&self) -> usize {
         let serves = |part: &&Vec<NodeId>| part.iter().any(|node| self.go_on.contains(node));
         match &self.failure {
-            Failure::Split { parts } => parts.iter().filter(serves).count(),
-            Failure::Node { .. } | Failure::Server { .. } => usize::from(!self.go_on.is_empty()),
+            SingleFailure::Split { parts } => parts.iter().filter(serves).count(),
+            SingleFailure::Node { .. } | SingleFailure::Server { .. } => {
+                usize::from(!self.go_on.is_empty())
+            }
         }
     }
 }
 
 /// Single failure.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(
-    feature = "schema",
-    derive(schemars::JsonSchema),
-    schemars(rename = "SingleFailure")
-)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(tag = "kind", rename_all = "kebab-case")]
-pub enum Failure {
+pub enum SingleFailure {
     /// A node loses its power or its whole network.
     Node { node: NodeId },
     /// A server loses its power or its network.

@@ -1,9 +1,10 @@
-use crate::base::{
+use crate::forecast::SingleFailure;
+use libqdevice::base::{
     Algorithm, ConfiguredVotes, Heuristics, KeepActivePartition, NodeId, NodeList, RingId,
     TieBreaker, Vote,
 };
-use crate::report::{ConfiguredNode, DeviceReport, QuorumView, SingleFailure};
-use crate::vote::{Judge, Member, Members, Simulation};
+use libqdevice::report::{ConfiguredNode, DeviceReport, QuorumView};
+use libqdevice::vote::{Judge, Member, Members, Simulation};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Properties of a cluster that no failure changes.

@@ -1,6 +1,6 @@
 use super::*;
-use crate::base::{SplitMix64, TieBreaker};
-use crate::report::Moment;
+use libqdevice::base::{SplitMix64, TieBreaker};
+use libqdevice::report::Moment;
 use serde_json::{Value, json};
 
 /// Reports of node 1 while all nodes and servers work.

@@ -1,5 +1,5 @@
-use crate::base::{Algorithm, Millis, NodeId, vote_times};
-use crate::report::{CommandEnd, DeviceReport, HeuristicsMode, HeuristicsRun, QuorumView};
+use libqdevice::base::{Algorithm, Millis, NodeId, vote_times};
+use libqdevice::report::{CommandEnd, DeviceReport, HeuristicsMode, HeuristicsRun, QuorumView};
 use std::collections::BTreeSet;
 
 /// Time after a failure that is not known exactly, in milliseconds.

@@ -1,11 +1,10 @@
 //! Advice before the nodes have agreed on their arbiters for the first time.
 
 use super::case::{Case, Words};
-use crate::base::NodeId;
-use crate::report::code::Code;
-use crate::report::device::AwaitedFor;
-use crate::report::fix::by_hand;
-use crate::report::phrases::{sentence, set_arbiters, verb};
+use crate::fix::by_hand;
+use libqdevice::base::NodeId;
+use libqdevice::base::phrases::{sentence, set_arbiters, verb};
+use libqdevice::report::{AwaitedFor, Code};
 
 /// Fix for a name that leads two nodes to different servers.
 pub(super) const USE_ONE_SERVER: &str = "make sure that each arbiter's name resolves to the same machine on all nodes (check \

@@ -1,12 +1,12 @@
 //! The facts that the rules and their wording read from a report.
 
 use super::stale_votes::without_stale_votes;
-use crate::base::{NodeId, NodeNames, Vote, escape_controls};
-use crate::report::code::Code;
-use crate::report::device::{AgreementReport, AwaitedFor, BackingServer, DeviceReport};
-use crate::report::fix::{Fix, Step};
-use crate::report::phrases::{nodes, verb};
-use crate::report::quorum::QuorumView;
+use crate::fix::{Fix, Step};
+use libqdevice::base::phrases::{nodes, verb};
+use libqdevice::base::{NodeId, NodeNames, Vote, escape_controls};
+use libqdevice::report::{
+    AgreementReport, AwaitedFor, BackingServer, Code, DeviceReport, QuorumView,
+};
 
 /// Description of a problem, and its fix.
 pub(super) struct Words {
@@ -47,7 +47,7 @@ impl<'a> Case<'a> {
             names: report.names(),
             servers: report.all_servers(),
             absent: report.absent(),
-            change: report.agreement.as_ref().filter(|one| !one.is_configured),
+            change: report.pending_change(),
         }
     }
 
@@ -109,17 +109,6 @@ impl<'a> Case<'a> {
     /// Whether the connected servers that count suffice for the vote.
     pub(super) fn reaches_agreed(&self) -> bool {
         self.report.reaches_arbiters()
-    }
-
-    /// Whether more than half of the servers in corosync.conf are connected, during a change.
-    pub(super) fn reaches_configured(&self) -> bool {
-        let configured = self.change.map_or(&[][..], |change| &change.configured);
-        let connected = self
-            .servers
-            .iter()
-            .filter(|one| one.is_connected())
-            .filter(|one| configured.contains(&one.host));
-        connected.count() * 2 > configured.len()
     }
 
     /// Whether this node sees no other node and no server.

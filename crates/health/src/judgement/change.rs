@@ -2,12 +2,10 @@
 
 use super::agreement::USE_ONE_SERVER;
 use super::case::{Case, TAKE_OVER, Words};
-use crate::base::NodeId;
-use crate::report::code::Code;
-use crate::report::device::{AgreementReport, AwaitedFor, BackingServer};
-use crate::report::fix::by_hand;
-use crate::report::health::NoTakeOver;
-use crate::report::phrases::{sentence, set_arbiters};
+use crate::fix::by_hand;
+use libqdevice::base::NodeId;
+use libqdevice::base::phrases::set_arbiters;
+use libqdevice::report::{AgreementReport, AwaitedFor, BackingServer, Code};
 
 impl Case<'_> {
     /// Without an agreement, a new arbiter waits for all nodes, because the earlier one could still
@@ -66,7 +64,7 @@ impl Case<'_> {
             )
         };
         let (obstacle, mut remedy) = self.obstacle(change);
-        if let (Some(_), Ok(())) = (&obstacle, self.check_take_over()) {
+        if let (Some(_), Ok(())) = (&obstacle, libqdevice::report::check_take_over(self.report)) {
             remedy = format!(
                 "{remedy}. Alternatively, if the previous arbiter is no longer running, {TAKE_OVER}"
             );
@@ -92,7 +90,7 @@ impl Case<'_> {
             .iter()
             .any(|one| one.node == self.report.node);
         let (text, remedy) = if is_unready
-            && !self.reaches_configured()
+            && !self.report.reaches_configured()
             && self.servers.iter().any(is_lost)
         {
             let lost = self.lost(Code::NoArbiter, is_lost);
@@ -105,7 +103,7 @@ impl Case<'_> {
                     set_arbiters(&change.servers)
                 ),
             )
-        } else if let Some(who) = self.at_other_server(change) {
+        } else if let Some(who) = self.at_other_server() {
             (
                 format!(
                     "the arbiter's name resolves to different machines on {who} and on this node"
@@ -144,48 +142,10 @@ impl Case<'_> {
         (Some(text), remedy)
     }
 
-    /// Names the members that the name of a new arbiter leads to another server. News of other
-    /// nodes may be outdated.
-    fn at_other_server(&self, change: &AgreementReport) -> Option<String> {
-        let awaited = change.awaited.iter();
-        let elsewhere: Vec<NodeId> = awaited
-            .filter(|one| one.reason == AwaitedFor::OtherServer && !self.absent.contains(&one.node))
-            .map(|one| one.node)
-            .collect();
+    /// Names the members that the name of a new arbiter leads to another server.
+    fn at_other_server(&self) -> Option<String> {
+        let elsewhere = self.report.at_other_server();
         (!elsewhere.is_empty()).then(|| self.nodes(&elsewhere))
-    }
-
-    pub(super) fn check_take_over(&self) -> Result<(), NoTakeOver> {
-        if self.report.joining.is_some() {
-            return Err(NoTakeOver::Joining);
-        }
-        if let [_, ..] = &self.report.yields_to[..] {
-            let mut others = self.report.yields_to.iter();
-            let present = others.find(|node| !self.absent.contains(node));
-            return present.map_or(Ok(()), |node| {
-                Err(NoTakeOver::OtherName(self.names.phrase(*node)))
-            });
-        }
-        if self.servers.iter().any(|one| one.link.replaces_server) {
-            return Ok(());
-        }
-        let Some(change) = self.change else {
-            return Err(NoTakeOver::Unnecessary(self.hosts(|one| one.counts)));
-        };
-        let reaching = &self.report.reaching;
-        if !reaching.is_empty() {
-            return Err(NoTakeOver::OldArbiter {
-                nodes: sentence(&self.nodes(reaching)),
-                arbiters: change.servers.join(", "),
-            });
-        }
-        if !self.reaches_configured() {
-            return Err(NoTakeOver::NotConnected(change.configured.join(", ")));
-        }
-        match self.at_other_server(change) {
-            Some(who) => Err(NoTakeOver::OtherServer(who)),
-            None => Ok(()),
-        }
     }
 }
 

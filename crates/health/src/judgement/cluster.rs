@@ -1,10 +1,10 @@
 //! The table of everything that an arbiter can find wrong with the nodes of a cluster. Its alarms
 //! and its doctor are derived from it.
 
-use crate::base::{NodeId, Vote};
-use crate::report::health::{Condition, HealthLevel, HealthState};
-use crate::report::phrases::{nodes, sentence, verb};
-use crate::report::server::{ClusterReport, NodeReport};
+use crate::judgement::Condition;
+use libqdevice::base::phrases::{nodes, sentence, verb};
+use libqdevice::base::{NodeId, Vote};
+use libqdevice::report::{ClusterReport, HealthLevel, HealthState, NodeReport};
 use std::collections::BTreeSet;
 
 /// The nodes of a cluster that have a problem, as far as the arbiter can see.

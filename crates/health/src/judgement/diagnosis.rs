@@ -2,12 +2,11 @@
 
 use super::case::{Case, Words};
 use super::rules::{RULES, Raises, Rule};
-use crate::base::{Vote, is_unprintable};
-use crate::report::checks::{Finding, Severity};
-use crate::report::device::DeviceReport;
-use crate::report::health::{Health, HealthLevel, HealthState};
-use crate::report::problem::Problem;
-use crate::report::quorum::QuorumView;
+use crate::checks::Finding;
+use crate::judgement::Health;
+use crate::problem::Problem;
+use libqdevice::base::{Vote, is_unprintable};
+use libqdevice::report::{DeviceReport, HealthLevel, HealthState, QuorumView, Severity};
 use std::collections::BTreeSet;
 
 /// The rules that apply to a node, the most urgent one first.

@@ -1,11 +1,10 @@
 //! Advice on a vote that an administrator has forced, or could force.
 
 use super::case::{Case, Words};
-use crate::base::Algorithm;
-use crate::report::code::Code;
-use crate::report::device::BackingServer;
-use crate::report::fix::by_hand;
-use crate::report::phrases::verb;
+use crate::fix::by_hand;
+use libqdevice::base::Algorithm;
+use libqdevice::base::phrases::verb;
+use libqdevice::report::{BackingServer, Code};
 
 impl Case<'_> {
     pub(super) fn forced(&self) -> Words {

@@ -1,10 +1,10 @@
 //! Advice for servers that are not connected, or that reply too late.
 
 use super::case::{Case, Words, is_slow};
-use super::exclusion::{Exclusion, RENAME_CLUSTER};
-use crate::report::code::Code;
-use crate::report::device::{BackingServer, FailureCause};
-use crate::report::fix::{Fix, Step, by_hand};
+use super::exclusion::ExclusionAdvice as _;
+use super::exclusion::RENAME_CLUSTER;
+use crate::fix::{Fix, Step, by_hand};
+use libqdevice::report::{BackingServer, Code, Exclusion, FailureCause};
 
 impl Case<'_> {
     /// Describes the wait for the decision of the connected arbiters.

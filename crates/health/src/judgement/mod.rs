@@ -11,22 +11,23 @@ mod cluster;
 mod diagnosis;
 mod exclusion;
 mod forced;
+mod health;
 mod link;
+mod lost_cluster;
 mod rules;
 mod stale_votes;
 mod wording;
 
 pub use cluster::{ClusterDiagnosis, cluster_condition};
 pub(crate) use diagnosis::Diagnosis;
-pub use exclusion::{Exclusion, RENAME_CLUSTER, rename_otherwise};
+pub use exclusion::{ExclusionAdvice, RENAME_CLUSTER, rename_otherwise};
+pub use health::{Condition, Health};
 pub use link::same_on_all_nodes;
+pub use lost_cluster::{REJECTION_FIX, lost_cluster_fix, stopped_cluster_fix};
 pub use stale_votes::without_stale_votes;
 pub use wording::{BROKEN_LINK_FIX, CANCEL_WAIT, apart_fix};
 
-use super::device::DeviceReport;
-use super::health::{Condition, Health, NoTakeOver};
-use super::quorum::QuorumView;
-use case::Case;
+use libqdevice::report::{DeviceReport, QuorumView};
 
 /// Returns the most urgent problem of a node. Its text begins with "No quorum" if that is so.
 ///
@@ -53,12 +54,6 @@ pub fn node_condition(report: &DeviceReport) -> Condition {
         cause: health.state,
         text: health.finding.text,
     }
-}
-
-/// Checks whether an administrator may let the arbiters in corosync.conf count without the other
-/// nodes.
-pub fn check_take_over(report: &DeviceReport) -> Result<(), NoTakeOver> {
-    Case::new(report, None).check_take_over()
 }
 
 #[cfg(test)]

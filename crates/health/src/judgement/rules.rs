@@ -2,11 +2,8 @@
 //! derived from it.
 
 use super::case::{Case, Words, denies_vote, is_missing, is_slow};
-use crate::base::Heuristics;
-use crate::report::checks::Severity;
-use crate::report::code::Code;
-use crate::report::device::AwaitedFor;
-use crate::report::health::HealthState;
+use libqdevice::base::Heuristics;
+use libqdevice::report::{AwaitedFor, Code, HealthState, Severity};
 
 pub(super) struct Rule {
     pub(super) state: HealthState,
@@ -206,7 +203,7 @@ fn cannot_store(case: &Case<'_>) -> Option<Severity> {
 }
 
 fn vote_not_counted(case: &Case<'_>) -> Option<Severity> {
-    error_if(case.reaches_configured() && !case.reaches_agreed() && !case.has_vote())
+    error_if(case.report.reaches_configured() && !case.reaches_agreed() && !case.has_vote())
 }
 
 fn missed_change(case: &Case<'_>) -> Option<Severity> {
@@ -216,7 +213,7 @@ fn missed_change(case: &Case<'_>) -> Option<Severity> {
         .iter()
         .any(|one| one.reason == AwaitedFor::Configuration);
     let do_others_reach_agreed = !case.report.reaching.is_empty();
-    let reaches_none = !case.reaches_agreed() && !case.reaches_configured();
+    let reaches_none = !case.reaches_agreed() && !case.report.reaches_configured();
     error_if(do_others_differ && do_others_reach_agreed && reaches_none)
 }
 

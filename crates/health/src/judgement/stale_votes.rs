@@ -1,8 +1,7 @@
 //! Tells a vote that a member really gets from one that votequorum merely still shows.
 
-use crate::base::{NodeId, NodeState};
-use crate::report::device::DeviceReport;
-use crate::report::quorum::QuorumView;
+use libqdevice::base::{NodeId, NodeState};
+use libqdevice::report::{DeviceReport, QuorumView};
 
 /// Returns the state of votequorum without the votes of other members that are about to end.
 ///

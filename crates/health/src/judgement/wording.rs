@@ -2,12 +2,10 @@
 //! rule applies.
 
 use super::case::{Case, TAKE_OVER, Words, denies_vote};
-use crate::base::Heuristics;
-use crate::report::code::Code;
-use crate::report::device::BackingServer;
-use crate::report::fix::{Fix, Step, by_hand};
-use crate::report::phrases::{sentence, verb};
-use crate::report::quorum::QuorumView;
+use crate::fix::{Fix, Step, by_hand};
+use libqdevice::base::Heuristics;
+use libqdevice::base::phrases::{sentence, verb};
+use libqdevice::report::{BackingServer, Code, QuorumView};
 
 impl Case<'_> {
     pub(super) fn other_name(&self) -> Words {
@@ -30,7 +28,7 @@ impl Case<'_> {
         );
         let mut remedy = "set the same cluster_name in corosync.conf on all nodes. On each node that you change, run systemctl \
             restart corosync corosync-qdevice".to_owned();
-        if yields && self.check_take_over().is_ok() {
+        if yields && libqdevice::report::check_take_over(self.report).is_ok() {
             remedy = format!("{remedy}. Or, if {who} will stay powered off, {TAKE_OVER}");
         }
         Words::new(Code::OtherName, text, by_hand(remedy))
@@ -243,7 +241,11 @@ impl Case<'_> {
     }
 
     pub(super) fn unstable(&self) -> Words {
-        let finding = self.report.unstable.clone();
+        let finding = self
+            .report
+            .unstable
+            .clone()
+            .map(crate::checks::Finding::from);
         let (text, remedy) = finding
             .map(|one| (one.text, one.remedy))
             .unwrap_or_default();

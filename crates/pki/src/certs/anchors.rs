@@ -122,7 +122,6 @@ impl Anchors {
 
     /// Whether a revocation list has the peer's own certificate, which is the first of the `chain`,
     /// or an intermediate CA. As in NSS, a list cannot revoke a CA that is marked as trusted.
-    #[cfg(feature = "tls")]
     pub(crate) fn is_in_crl(&self, chain: &[X509]) -> bool {
         let issuers = chain
             .iter()
@@ -190,7 +189,6 @@ impl Anchors {
     /// Removes the outdated CAs that another CA has issued, and those that depend on them.
     ///
     /// Returns `None` if nothing is removed. A peer can still send a removed CA, or a renewed copy.
-    #[cfg(feature = "tls")]
     pub(crate) fn without_intermediates(&self, is_outdated: fn(&X509Ref) -> bool) -> Option<Self> {
         let is_intermediate = |one: &X509Ref| !issued_by(one, one) && self.is_delegated(one);
         let is_removed = |(one, standing): &(X509, Standing)| {
@@ -246,13 +244,11 @@ impl Anchors {
     }
 
     /// Whether a chain may end at a certificate that is not self-signed.
-    #[cfg(feature = "tls")]
     pub(crate) const fn has_intermediate_anchor(&self) -> bool {
         self.has_intermediate_anchor
     }
 
     /// Returns `None` for a certificate about which the database says nothing.
-    #[cfg(feature = "tls")]
     pub(crate) fn standing(&self, certificate: &X509Ref) -> Option<Standing> {
         let mut known = self.known.iter();
         // As in NSS, distrust applies to an issuer and a serial number, whatever the signature is.
@@ -264,7 +260,6 @@ impl Anchors {
     }
 }
 
-#[cfg(feature = "tls")]
 fn has_same_serial(one: &X509Ref, other: &X509Ref) -> bool {
     let issuers = one.issuer_name().try_cmp(other.issuer_name());
     one.serial_number() == other.serial_number() && issuers.is_ok_and(std::cmp::Ordering::is_eq)

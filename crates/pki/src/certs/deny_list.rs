@@ -1,5 +1,5 @@
 use super::error::{CertError, DenyFault};
-use crate::base::{Fingerprint, check_version, text_version};
+use libqdevice::base::{Fingerprint, check_version, text_version};
 use std::collections::BTreeSet;
 use std::fs;
 use std::io::ErrorKind;

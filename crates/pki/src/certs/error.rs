@@ -1,6 +1,6 @@
 use super::names::{AUTHORITY_NICKNAME, NameFault, Side};
 use super::renewal::{Role, enrol_command, new_authority_command, renewal_command};
-use crate::base::{StoredFault, shell_word};
+use libqdevice::base::{StoredFault, shell_word};
 use std::fmt;
 use std::path::{Path, PathBuf};
 use thiserror::Error;

@@ -3,7 +3,7 @@
 //! OpenSSL 3 takes ten times as long to parse a certificate as the system takes to read its file.
 
 use super::saved_file::contents;
-use crate::base::Fingerprint;
+use libqdevice::base::Fingerprint;
 use openssl::bn::{BigNum, BigNumContext};
 use openssl::error::ErrorStack;
 use openssl::pkey::{HasPublic, Id, PKeyRef};

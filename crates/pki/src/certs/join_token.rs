@@ -1,8 +1,7 @@
 use super::certificate::fingerprint;
 use super::error::CertError;
 use super::key::random;
-use crate::base::host_text;
-use crate::base::{StoredFault, check_version};
+use libqdevice::base::{StoredFault, check_version, host_text};
 use openssl::error::ErrorStack;
 use openssl::hash::MessageDigest;
 use openssl::memcmp;

@@ -33,7 +33,6 @@ mod saved_file;
 mod scratch;
 mod twin;
 
-#[cfg(feature = "tls")]
 pub(crate) use anchors::Standing;
 pub use anchors::{AnchorSource, Anchors};
 pub use authority::Authority;
@@ -59,6 +58,5 @@ pub use open_tokens::{JoinResult, OpenToken, OpenTokens, TokenFault};
 pub use profile::Profile;
 pub use renewal::{Role, enrol_command, new_authority_command, renewal_command, with_database};
 pub use request::Request;
-#[cfg(feature = "tls")]
 pub(crate) use twin::has_irregular_signature;
 pub use twin::{twin_fingerprint, twin_fingerprint_below};

@@ -48,7 +48,7 @@ impl Side {
 
 /// Cluster name that is allowed in a certificate, in a file name and in a line of output.
 ///
-/// Stricter than [`crate::base::ClusterName`], which holds any bytes a peer sends.
+/// Stricter than [`libqdevice::base::ClusterName`], which holds any bytes a peer sends.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct CertifiedName(String);
 

@@ -1,7 +1,7 @@
 use super::error::CertError;
 use super::join_token::TokenKey;
 use super::names::CertifiedName;
-use crate::base::{hex, parse_stored, unhex};
+use libqdevice::base::{hex, parse_stored, unhex};
 use serde::{Deserialize, Serialize};
 use std::fs;
 use std::io::ErrorKind;

@@ -1,5 +1,5 @@
 use super::Side;
-use crate::base::shell_word;
+use libqdevice::base::shell_word;
 use std::path::Path;
 
 /// Owner of a certificate.

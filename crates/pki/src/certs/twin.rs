@@ -5,7 +5,7 @@
 
 use super::certificate::certificate_der;
 use super::error::CertError;
-use crate::base::Fingerprint;
+use libqdevice::base::Fingerprint;
 use openssl::bn::{BigNum, BigNumContext};
 use openssl::ec::{EcGroup, EcGroupRef};
 use openssl::ecdsa::EcdsaSig;
@@ -57,7 +57,6 @@ pub fn twin_fingerprint(certificate: &X509Ref) -> Result<Option<Fingerprint>, Ce
 ///
 /// RFC 8017 forbids that, but OpenSSL does not check it for RSA-PSS. Such a certificate would
 /// also have more than one fingerprint.
-#[cfg(feature = "tls")]
 pub(crate) fn has_irregular_signature(certificate: &X509Ref, issuer: &X509Ref) -> bool {
     issuer.public_key().is_ok_and(|key| {
         [Id::RSA, Id::RSA_PSS].contains(&key.id()) && certificate.signature().len() != key.size()

@@ -1,5 +1,6 @@
 //! The certificates of a node, as `corosync-qdevice-tool` gets and checks them.
 
+use crate::certs::{CertError, Database, JoinToken, Side};
 use crate::node::check::{Demand, check, check_with};
 use crate::node::daemon::{connector, identity};
 use crate::node::database::check_replaceable;
@@ -9,13 +10,12 @@ use crate::shared::env::Env;
 use crate::shared::failure::Failure;
 use crate::shared::findings::Findings;
 use crate::shared::join_link::Terms;
+use crate::tls::Connector;
 use anyhow::Result;
 use libqdevice::base::{ClusterName, RingId, TlsMismatch, TlsSupport};
-use libqdevice::certs::{CertError, Database, JoinToken, Side};
 use libqdevice::client::ClientConfig;
-use libqdevice::report::checks::Finding;
-use libqdevice::tls::Connector;
 use libqdevice::wire::{Init, ReplyErrorCode, algorithm_number};
+use qdevice_health::checks::Finding;
 use std::ffi::OsStr;
 use std::path::PathBuf;
 

@@ -1,6 +1,9 @@
 //! `--check` of a node: the part of the doctor's diagnosis that concerns the certificates and the
 //! TLS handshake.
 
+use crate::certs::{
+    CLUSTER_NICKNAME, CertError, Credential, Identity, Role, Side, certified_names, enrol_command,
+};
 use crate::node::daemon::{connector, server_name};
 use crate::node::probe::{self, Outcome, Target, probe};
 use crate::shared::check::{
@@ -9,24 +12,20 @@ use crate::shared::check::{
 use crate::shared::env::Env;
 use crate::shared::findings::{Findings, Severity};
 use crate::shared::inventory::names;
+use crate::tls::{Fix, Misdated, TlsFault};
+use libqdevice::base::phrases::with_port;
 use libqdevice::base::{ClusterName, shell_word};
-use libqdevice::certs::{
-    CLUSTER_NICKNAME, CertError, Credential, Identity, Role, Side, certified_names, enrol_command,
-};
 use libqdevice::client::server_names;
-use libqdevice::corosync_conf::{ConfFault, CorosyncConf};
-use libqdevice::io::corosync_conf;
 use libqdevice::report::Code;
-use libqdevice::report::phrases::with_port;
-use libqdevice::tls::{Fix, Misdated, TlsFault};
+use qdevice_system::corosync_conf::{ConfFault, CorosyncConf, file as conf_file};
+use qdevice_system::program::output_of;
 use std::io;
 use std::net::SocketAddr;
 use std::path::Path;
 use std::thread::{self, ScopedJoinHandle};
-use tool_common::service::output_of;
 
 /// Checks the database, the certificates, the cluster name and the connection to the server.
-pub(crate) fn check(env: &mut Env<'_>, findings: &mut Findings) {
+pub fn check(env: &mut Env<'_>, findings: &mut Findings) {
     check_with(env, findings, check_connection);
 }
 
@@ -331,9 +330,9 @@ fn report_error(target: &Target, conf: &NodeConf, error: probe::Error, findings:
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct NodeConf {
     /// `totem.cluster_name`
-    pub(crate) cluster: Option<Vec<u8>>,
+    pub cluster: Option<Vec<u8>>,
     /// `quorum.device.net.host` and `more_hosts`: one server, or several separated with commas
-    pub(crate) host: Option<String>,
+    pub host: Option<String>,
     /// `quorum.device.net.port`
     port: Option<String>,
     /// `quorum.device.net.tls`
@@ -346,7 +345,7 @@ pub(crate) struct NodeConf {
 
 impl NodeConf {
     pub(crate) fn read(file: &Path) -> io::Result<Self> {
-        Ok(Self::of(&CorosyncConf::parse(&corosync_conf::read(file)?)))
+        Ok(Self::of(&CorosyncConf::parse(&conf_file::read(file)?)))
     }
 
     /// Returns the settings with which corosync runs. `None` unless it runs with an arbiter.

@@ -1,14 +1,15 @@
 //! Facts about the daemon of this node that matter for a change of its certificates.
 
+use crate::certs::{CLUSTER_NICKNAME, CertError, Identity, Side};
+use crate::tls::Connector;
 use chrono::Utc;
-use libqdevice::certs::{CLUSTER_NICKNAME, CertError, Identity, Side};
 use libqdevice::client::QdeviceSettings;
-use libqdevice::ipc::QdeviceJson;
 use libqdevice::report::DeviceReport;
-use libqdevice::tls::Connector;
+use qdevice_system::answer::Source;
+use qdevice_system::daemon_options;
+use qdevice_system::daemon_options::DaemonOptions;
+use qdevice_system::ipc::QdeviceJson;
 use std::path::{Path, PathBuf};
-use tool_common::answer::Source;
-use tool_common::doctor::{self, DaemonOptions};
 
 const DAEMON: &str = "corosync-qdevice";
 
@@ -59,5 +60,5 @@ fn settings() -> QdeviceSettings {
 }
 
 fn socket() -> PathBuf {
-    doctor::qdevice_socket(QdeviceSettings::default().local_socket_file.as_ref())
+    daemon_options::qdevice_socket(QdeviceSettings::default().local_socket_file.as_ref())
 }

@@ -1,21 +1,21 @@
+use crate::certs::{
+    AUTHORITY_NICKNAME, Access, Bundle, CLUSTER_NICKNAME, CertError, CertifiedName, Database,
+    KeyKind, LockedDir, Request, Side, generate_key, issued_by, parse_authority, parse_certificate,
+    shown_name,
+};
 use crate::shared::env::Env;
 use crate::shared::failure::Failure;
 use crate::shared::files::{Owner, apply_umask, lock, must_exist, read_as};
 use crate::shared::new_database::NewDatabase;
 use crate::shared::option_values::Existing;
 use crate::shared::other_files::other_file;
-use libqdevice::certs::{
-    AUTHORITY_NICKNAME, Access, Bundle, CLUSTER_NICKNAME, CertError, CertifiedName, Database,
-    KeyKind, LockedDir, Request, Side, generate_key, issued_by, parse_authority, parse_certificate,
-    shown_name,
-};
-use libqdevice::io::durable;
 use openssl::x509::{X509, X509Ref};
+use qdevice_system::durable;
+use qdevice_system::problem::Problem;
 use std::path::{Path, PathBuf};
-use tool_common::problem::Problem;
 
 /// Creates a database that trusts the server's CA.
-pub(crate) fn init(env: &mut Env<'_>, file: &Path, existing: Existing) -> Result<(), Failure> {
+pub fn init(env: &mut Env<'_>, file: &Path, existing: Existing) -> Result<(), Failure> {
     must_exist(file)?;
     let dir = env.database(Side::Node);
     let replaces = existing == Existing::Replace && Database::files(&dir).is_some();
@@ -87,11 +87,7 @@ fn create(env: &mut Env<'_>, dir: &Path, file: &Path) -> Result<(), Failure> {
 }
 
 /// Generates a key for the cluster and a request for its certificate.
-pub(crate) fn request(
-    env: &mut Env<'_>,
-    name: &CertifiedName,
-    kind: KeyKind,
-) -> Result<(), Failure> {
+pub fn request(env: &mut Env<'_>, name: &CertifiedName, kind: KeyKind) -> Result<(), Failure> {
     let dir = env.database_of_script(Side::Node)?;
     env.print("Creating new certificate request");
     let locked = lock(&dir)?;
@@ -108,7 +104,7 @@ pub(crate) fn request(
 }
 
 /// Imports the signed certificate, and exports it with its key for the other nodes.
-pub(crate) fn import_signed(env: &mut Env<'_>, file: &Path) -> Result<(), Failure> {
+pub fn import_signed(env: &mut Env<'_>, file: &Path) -> Result<(), Failure> {
     must_exist(file)?;
     let dir = env.database_of_script(Side::Node)?;
     env.print("Importing signed cluster certificate");
@@ -139,7 +135,7 @@ pub(crate) fn import_signed(env: &mut Env<'_>, file: &Path) -> Result<(), Failur
 }
 
 /// Imports the cluster's certificate and key that another node has exported.
-pub(crate) fn import_bundle(env: &mut Env<'_>, file: &Path) -> Result<(), Failure> {
+pub fn import_bundle(env: &mut Env<'_>, file: &Path) -> Result<(), Failure> {
     must_exist(file)?;
     let dir = env.database_of_script(Side::Node)?;
     env.print("Importing cluster certificate and key");

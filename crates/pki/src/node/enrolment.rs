@@ -1,21 +1,22 @@
 //! The exchange in which a node gets a certificate from the server for a token.
 
+use crate::certs::{
+    Anchors, CertError, CertifiedName, Credential, JoinToken, Key, KeyKind, Request, SERVER_NAME,
+    Side, TokenFault, TokenKey, certified_names, chain_fault, generate_key, parse_certificate,
+};
 use crate::node::daemon::{identity, server_name};
 use crate::node::identity::NewIdentity;
 use crate::node::probe::{Outcome, Target, probe};
 use crate::shared::env::Env;
 use crate::shared::failure::Failure;
 use crate::shared::join_link::{Link, SignMe, Signed, Terms, Welcome, run_to_end};
+use crate::tls::Connector;
 use libqdevice::base::{ClusterName, Millis, host_text, shell_word, unhex};
-use libqdevice::certs::{
-    Anchors, CertError, CertifiedName, Credential, JoinToken, Key, KeyKind, Request, SERVER_NAME,
-    Side, TokenFault, TokenKey, certified_names, chain_fault, generate_key, parse_certificate,
-};
-use libqdevice::io::{clock, host_name};
-use libqdevice::tls::Connector;
 use libqdevice::wire::{Hello, JoinMessage};
 use openssl::ssl::{Ssl, SslContext, SslMethod, SslVerifyMode, SslVersion};
 use openssl::x509::{X509, X509Req};
+use qdevice_system::address::Family;
+use qdevice_system::{clock, firewall, host_name};
 use std::io;
 use std::net::SocketAddr;
 use std::path::Path;
@@ -26,8 +27,6 @@ use tokio::net::{TcpStream, lookup_host};
 use tokio::time::error::Elapsed;
 use tokio::time::{sleep, timeout};
 use tokio_openssl::SslStream;
-use tool_common::address::Family;
-use tool_common::firewall;
 
 pub(super) fn has_other_ca(dir: &Path, token: &JoinToken) -> bool {
     identity(dir).is_ok_and(|own| !own.anchors.iter().any(|anchor| token.is_of(anchor)))
@@ -179,7 +178,7 @@ impl Joining {
                         );
                     }
                     Err(Attempt::Retry(_)) => {
-                        let random = libqdevice::certs::random::<1>()?;
+                        let random = crate::certs::random::<1>()?;
                         sleep(Duration::from_millis(200 + 4 * u64::from(random[0]))).await;
                     }
                 }

@@ -1,5 +1,9 @@
 //! Stores the certificates that a node has received from the server.
 
+use crate::certs::{
+    AUTHORITY_NICKNAME, Access, Bundle, CLUSTER_NICKNAME, CertError, Credential, Database, Side,
+    certificate_der, certified_names, chain_fault,
+};
 use crate::node::database::{BUNDLE_FILE, check_replaceable};
 use crate::shared::env::Env;
 use crate::shared::failure::Failure;
@@ -8,15 +12,10 @@ use crate::shared::inventory::newest;
 use crate::shared::new_database::{NewDatabase, StagedFile};
 use chrono::Utc;
 use libqdevice::base::shell_word;
-use libqdevice::certs::{
-    AUTHORITY_NICKNAME, Access, Bundle, CLUSTER_NICKNAME, CertError, Credential, Database, Side,
-    certificate_der, certified_names, chain_fault,
-};
-use libqdevice::io::durable;
 use openssl::x509::X509;
-use std::fs;
-use std::io;
+use qdevice_system::durable;
 use std::path::Path;
+use std::{fs, io};
 
 /// Certificate and key of a node, and the CA of its server.
 pub(crate) struct NewIdentity {

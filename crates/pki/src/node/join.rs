@@ -2,6 +2,7 @@
 //!
 //! Nothing is stored before the server has accepted the new certificate on a normal connection.
 
+use crate::certs::{JoinToken, Side};
 use crate::node::check::{NodeConf, copy_keys};
 use crate::node::daemon::{danger_of_other_database, has_kept_vote, identity};
 use crate::node::database::check_replaceable;
@@ -11,23 +12,22 @@ use crate::shared::env::Env;
 use crate::shared::failure::Failure;
 use crate::shared::option_values::Existing;
 use libqdevice::base::host_text;
-use libqdevice::certs::{JoinToken, Side};
-use libqdevice::report::phrases::set_arbiters;
+use libqdevice::base::phrases::set_arbiters;
+use qdevice_system::problem::Problem;
 use std::ffi::OsString;
 use std::path::Path;
-use tool_common::problem::Problem;
 
 /// Options of `--join`.
 #[derive(Debug)]
-pub(crate) struct JoinOptions {
+pub struct JoinOptions {
     /// The token, or `-` for standard input.
-    pub(crate) token: OsString,
+    pub token: OsString,
     /// Use of a certificate that the server still accepts.
-    pub(crate) certificate: Existing,
+    pub certificate: Existing,
 }
 
 /// Enrols this node with the token from the command line.
-pub(crate) fn run(env: &mut Env<'_>, options: &JoinOptions) -> Result<(), Failure> {
+pub fn run(env: &mut Env<'_>, options: &JoinOptions) -> Result<(), Failure> {
     let token = token_of(&options.token)?;
     let conf = NodeConf::read(&env.etc.join("corosync.conf")).unwrap_or_default();
     let configured = if conf.is_alone {

@@ -3,15 +3,15 @@
 //! The daemon keeps its connection, so the administrator would otherwise notice that only at the
 //! next failure.
 
+use crate::certs::Side;
 use crate::node::check::NodeConf;
 use crate::node::daemon::identity;
 use crate::shared::env::Env;
 use crate::shared::failure::Failure;
-use libqdevice::certs::Side;
 
 /// Makes a change of the database. Warns if an arbiter of the node has accepted it before, and none
 /// does now.
-pub(crate) fn watch(
+pub fn watch(
     env: &mut Env<'_>,
     change: impl FnOnce(&mut Env<'_>) -> Result<(), Failure>,
 ) -> Result<(), Failure> {

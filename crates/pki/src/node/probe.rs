@@ -6,11 +6,11 @@
 //! Otherwise it closes the connection.
 
 use crate::shared::join_link::run_to_end;
+use crate::tls::{Connector, Misdated, TlsFault, Transport};
 use libqdevice::base::{ClusterName, NodeId, RingId, TlsMismatch, TlsSupport};
-use libqdevice::io::framed::{Framed, LinkError, Reading};
-use libqdevice::io::os_error;
-use libqdevice::tls::{Connector, Misdated, TlsFault, Transport};
 use libqdevice::wire::{Echo, Init, InitReply, Message, MsgType, Plain, PreInit, PreInitReply};
+use qdevice_system::framed::{Framed, LinkError, Reading};
+use qdevice_system::os_error;
 use std::net::SocketAddr;
 use std::time::Duration;
 use tokio::net::TcpStream;

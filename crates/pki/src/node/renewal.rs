@@ -1,5 +1,6 @@
 //! `--renew`: replaces the key. The old one is used until the new certificate is imported.
 
+use crate::certs::{CLUSTER_NICKNAME, CertError, KeyKind, Side, certified_names, fingerprint};
 use crate::node::daemon::identity;
 use crate::node::database;
 use crate::shared::env::Env;
@@ -7,15 +8,10 @@ use crate::shared::failure::Failure;
 use crate::shared::inventory::newest;
 use crate::shared::option_values::cluster_name;
 use libqdevice::base::shell_word;
-use libqdevice::certs::{CLUSTER_NICKNAME, CertError, KeyKind, Side, certified_names, fingerprint};
 use std::ffi::OsString;
 
 /// Creates a new key and a request with the same cluster name.
-pub(crate) fn run(
-    env: &mut Env<'_>,
-    cluster: Option<OsString>,
-    kind: KeyKind,
-) -> Result<(), Failure> {
+pub fn run(env: &mut Env<'_>, cluster: Option<OsString>, kind: KeyKind) -> Result<(), Failure> {
     let dir = env.existing_database(Side::Node)?;
     let old = newest(&dir, CLUSTER_NICKNAME).or_else(|missing| {
         // A bundle of another program may have another nickname.

@@ -1,8 +1,8 @@
 //! Reads a token from the command line or the standard input.
 
+use crate::certs::JoinToken;
 use crate::shared::failure::Failure;
 use libqdevice::base::StoredFault;
-use libqdevice::certs::JoinToken;
 use std::ffi::OsStr;
 use std::io::{self, BufRead as _, IsTerminal as _, Read as _};
 

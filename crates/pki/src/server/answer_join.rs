@@ -4,6 +4,10 @@
 //! failure of this program cannot stop corosync-qnetd. The result is one line of JSON on standard
 //! output.
 
+use crate::certs::{
+    CertError, Filter, Identity, JoinResult, LockedDir, OpenToken, OpenTokens, Request,
+    SERVER_NICKNAME, Side, TokenFault, TokenKey, random,
+};
 use crate::server::ca::existing_authority;
 use crate::server::joined::JoinedDir;
 use crate::server::terms;
@@ -13,10 +17,6 @@ use crate::shared::inventory::{certificates, must_not_be_revoked_in};
 use crate::shared::join_link::{Link, SignMe, Signed, Welcome, run_to_end};
 use chrono::Utc;
 use libqdevice::base::hex;
-use libqdevice::certs::{
-    CertError, Filter, Identity, JoinResult, LockedDir, OpenToken, OpenTokens, Request,
-    SERVER_NICKNAME, Side, TokenFault, TokenKey, random,
-};
 use libqdevice::wire::Hello;
 use openssl::ssl::{Ssl, SslContext, SslMethod, SslOptions, SslVersion};
 use openssl::x509::X509;
@@ -31,7 +31,7 @@ use tokio::time::timeout;
 use tokio_openssl::SslStream;
 
 /// Issues a certificate to the node that is connected to standard input. Returns the exit status.
-pub(crate) fn run(database: &OsString) -> u8 {
+pub fn run(database: &OsString) -> u8 {
     let result = serve(Path::new(database)).unwrap_or_else(JoinResult::Refused);
     let is_joined = matches!(result, JoinResult::Joined { .. });
     // Nobody reads it if corosync-qnetd has stopped in the meantime.

@@ -2,19 +2,19 @@
 //!
 //! Backups of 4.0.0-rc.1 have no checksums.
 
+use crate::certs::CertError;
 use crate::server::database_dir::is_ours;
 use crate::shared::failure::Failure;
 use chrono::Utc;
 use libqdevice::base::{Fingerprint, check_version, shell_word, text_version};
-use libqdevice::certs::CertError;
 use openssl::sha::sha256;
+use qdevice_system::problem::Problem;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::{fmt, thread};
-use tool_common::problem::Problem;
 
 /// Contents of files by their path in the archive.
 pub(crate) type Files = BTreeMap<PathBuf, Vec<u8>>;
@@ -31,7 +31,7 @@ impl fmt::Debug for Backup {
 
 impl Backup {
     /// Reads a backup, which may be compressed. `-` stands for the standard input.
-    pub(super) fn read(file: &Path) -> Result<Self, Failure> {
+    pub fn read(file: &Path) -> Result<Self, Failure> {
         let source: Box<dyn Read + Send> = if file == Path::new("-") {
             Box::new(io::stdin())
         } else {
@@ -42,7 +42,7 @@ impl Backup {
         Ok(Self(files))
     }
 
-    pub(super) const fn files(&self) -> &Files {
+    pub const fn files(&self) -> &Files {
         &self.0
     }
 }
@@ -135,7 +135,7 @@ fn check_is_backup(files: &Files) -> Result<(), Failure> {
 }
 
 /// Returns the archive with these files.
-pub(crate) fn write(files: &Files) -> io::Result<Vec<u8>> {
+pub fn write(files: &Files) -> io::Result<Vec<u8>> {
     let mut archive = tar::Builder::new(Vec::new());
     let path = PathBuf::from(CHECKSUMS);
     let sums = checksums(files).into_bytes();
@@ -171,7 +171,7 @@ fn read(source: &Path, archive: &[u8]) -> Result<Files, Failure> {
 }
 
 /// Returns the error for a file that is cut off, or is something else.
-pub(crate) fn incomplete() -> Failure {
+pub fn incomplete() -> Failure {
     Failure::failed("This file is not a complete backup of an arbiter")
 }
 
@@ -273,7 +273,7 @@ mod tests {
 
     #[test]
     fn finds_cut_in_backup_without_checksums() {
-        let released = Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/released/files");
+        let released = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/released/files");
         for release in ["018da59", "d4d93e5"] {
             let archive = std::fs::read(released.join(release).join(SOURCE)).unwrap();
             assert!(read(SOURCE.as_ref(), &archive).is_ok());

@@ -3,6 +3,10 @@
 //! The file is a tar archive with the certificate database, the list of revoked certificates and
 //! the certificates of all clusters and nodes. It does not contain the tokens.
 
+use crate::certs::{
+    AUTHORITY_FILE, CertError, Database, DenyList, Identity, LockedDir, MOVED_SUFFIX,
+    SERVER_NICKNAME, Side,
+};
 use crate::server::archive::{self, Backup, Files};
 use crate::server::ca::existing_authority;
 use crate::server::daemon::control;
@@ -14,13 +18,10 @@ use crate::shared::files::{lock, names_in};
 use crate::shared::inventory::read_crls;
 use chrono::Utc;
 use libqdevice::base::shell_word;
-use libqdevice::certs::{
-    AUTHORITY_FILE, CertError, Database, DenyList, Identity, LockedDir, MOVED_SUFFIX,
-    SERVER_NICKNAME, Side,
-};
-use libqdevice::io::lock_file::{LockFile, lock_directory};
-use libqdevice::io::{durable, ipc_client};
 use libqdevice::server::QnetdSettings;
+use qdevice_system::lock_file::{LockFile, lock_directory};
+use qdevice_system::supervisor::Supervisor;
+use qdevice_system::{durable, ipc_client};
 use rustix::fs::FlockOperation;
 use std::collections::BTreeSet;
 use std::fs::{self, File};
@@ -28,7 +29,6 @@ use std::io::{self, Write};
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
-use tool_common::supervisor::Supervisor;
 
 /// Fails if [`backup`] would.
 pub(super) fn check_backup(dir: &Path, file: &Path) -> Result<(), Failure> {
@@ -38,7 +38,7 @@ pub(super) fn check_backup(dir: &Path, file: &Path) -> Result<(), Failure> {
 }
 
 /// Writes the backup to a new file, or to `out` if that is `-`. The server can keep running.
-pub(super) fn backup(dir: &Path, file: &Path, out: &mut dyn Write) -> Result<(), Failure> {
+pub fn backup(dir: &Path, file: &Path, out: &mut dyn Write) -> Result<(), Failure> {
     Database::existing_files(dir)?;
     let archive = pack(&lock(dir)?)?;
     write_new(file, out, &archive)
@@ -200,7 +200,7 @@ fn check_outside(dir: &Path, file: &Path) -> Result<(), Failure> {
 /// Disables the database before it writes the file. So there are never two servers that can start,
 /// even if this program is killed. Stops the server as late as possible, so that a failure leaves
 /// it running.
-pub(super) fn relocate(dir: &Path, file: &Path, out: &mut dyn Write) -> Result<Moved, Failure> {
+pub fn relocate(dir: &Path, file: &Path, out: &mut dyn Write) -> Result<Moved, Failure> {
     let disabled = disabled(dir);
     let failed = |error: io::Error| CertError::file(dir, error);
     check_target(file)?;

@@ -1,6 +1,9 @@
 //! `--bundle`: prints a shell script that enrols nodes. The script also works with
 //! the C package.
 
+use crate::certs::{
+    Bundle, CLUSTER_NICKNAME, CertError, CertifiedName, KeyKind, Request, Side, generate_key,
+};
 use crate::server::ca::existing_authority;
 use crate::server::database_dir::owner_of;
 use crate::server::joined::JoinedDir;
@@ -8,15 +11,12 @@ use crate::shared::env::Env;
 use crate::shared::failure::Failure;
 use crate::shared::files::lock;
 use crate::shared::inventory::of_cluster;
-use libqdevice::certs::{
-    Bundle, CLUSTER_NICKNAME, CertError, CertifiedName, KeyKind, Request, Side, generate_key,
-};
 use openssl::base64::encode_block;
 use openssl::x509::X509Ref;
-use tool_common::secret_output;
+use qdevice_system::secret_output;
 
 /// Creates a key and a certificate for a cluster. Prints a script that installs both on a node.
-pub(crate) fn print(env: &mut Env<'_>, name: CertifiedName) -> Result<(), Failure> {
+pub fn print(env: &mut Env<'_>, name: CertifiedName) -> Result<(), Failure> {
     let dir = env.existing_database(Side::Server)?;
     secret_output::make_private()?;
     // Much shorter than an RSA key. All versions of the C programs accept it.
@@ -89,4 +89,4 @@ cp \"$files/node.p12\" $db/qdevice-net-node.p12
 }
 
 /// Stands for the node of a certificate that all nodes share through a bundle.
-pub(super) const NODE: &str = "bundle";
+pub const NODE: &str = "bundle";

@@ -1,29 +1,28 @@
-use crate::shared::command_line::Deferred;
-use crate::shared::env::Env;
-use crate::shared::failure::Failure;
-use crate::shared::files::{Owner, apply_umask, lock, must_exist, read_as};
-use crate::shared::inventory::{REPLACED, must_not_be_revoked, of_cluster};
-use crate::shared::new_database::{NewDatabase, StagedFile};
-use chrono::{Days, Utc};
-use libqdevice::certs::{
+use crate::certs::{
     AUTHORITY_FILE, AUTHORITY_NICKNAME, Access, Authority, CertError, CertifiedName, Database,
     FileOwner, Identity, KeyKind, LockedDir, Request, SERVER_NICKNAME, Side, Staging, Stored,
     certificate_der, fingerprint, generate_key, parse_certificate, text_and_pem,
 };
+use crate::shared::env::Env;
+use crate::shared::failure::{Deferred, Failure};
+use crate::shared::files::{Owner, apply_umask, lock, must_exist, read_as};
+use crate::shared::inventory::{REPLACED, must_not_be_revoked, of_cluster};
+use crate::shared::new_database::{NewDatabase, StagedFile};
+use chrono::{Days, Utc};
 use openssl::x509::{X509, X509Ref};
 use std::path::{Path, PathBuf};
 
 /// Options of `-i`.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct InitOptions {
+pub struct InitOptions {
     /// Kind of both keys. `None` selects the default of each.
-    pub(crate) key_kind: Option<KeyKind>,
+    pub key_kind: Option<KeyKind>,
     /// Whether the group can write to new files.
-    pub(crate) group_writes: bool,
+    pub group_writes: bool,
 }
 
 /// Creates a CA and the server's certificate.
-pub(crate) fn init(env: &mut Env<'_>, options: InitOptions) -> Result<(), Failure> {
+pub fn init(env: &mut Env<'_>, options: InitOptions) -> Result<(), Failure> {
     let dir = env.database(Side::Server);
     let parent = env.server_dir();
     let (dir_mode, mode) = if options.group_writes {
@@ -84,7 +83,7 @@ fn create_authority(
 }
 
 /// Issues the certificate for a cluster's request.
-pub(crate) fn sign(
+pub fn sign(
     env: &mut Env<'_>,
     request: &Path,
     cluster: Deferred<CertifiedName>,
@@ -177,7 +176,7 @@ impl<'a> SignedFile<'a> {
 
     /// Stores a certificate that another server of this CA has signed. The later one becomes the
     /// latest.
-    pub(super) fn add(&self, certificate: &X509Ref) -> Result<(), Failure> {
+    pub(crate) fn add(&self, certificate: &X509Ref) -> Result<(), Failure> {
         match self.read() {
             Ok(latest) if latest.not_before() >= certificate.not_before() => {
                 Ok(self.keep(&self.locked.stage()?, certificate)?)

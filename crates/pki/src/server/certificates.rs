@@ -1,13 +1,14 @@
 //! The certificates of a server, as `corosync-qnetd-tool` manages them.
 
+use crate::certs::{Database, Side};
 use crate::server::archive::Backup;
 use crate::server::backup::{self, Moved};
-use crate::server::renewal::Renewed;
+use crate::server::renewal::{self, Renewed};
 use crate::server::restore::{self, Restored};
 use crate::server::revocation::{self, Revocation, Revoked};
 use crate::server::token_address::Listener;
 use crate::server::tokens::{self, Issued, TokenRequest};
-use crate::server::{bundle, ca, check, renewal};
+use crate::server::{bundle, ca, check};
 use crate::shared::env::Env;
 use crate::shared::failure::Failure;
 use crate::shared::findings::Findings;
@@ -17,12 +18,11 @@ use crate::shared::option_values::cluster_name;
 use anyhow::Result;
 use chrono::Days;
 use libqdevice::base::Fingerprint;
-use libqdevice::certs::{Database, Side};
-use libqdevice::report::checks::Finding;
+use qdevice_health::checks::Finding;
+use qdevice_system::answer::Source;
 use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
-use tool_common::answer::Source;
 
 /// The certificate database of a server. It need not exist.
 ///

@@ -1,3 +1,8 @@
+use crate::certs::{
+    AUTHORITY_FILE, AUTHORITY_NICKNAME, CertError, Database, DenyList, Filter, Identity, Role,
+    SERVER_NAME, SERVER_NICKNAME, Side, certificate_der, enrol_command, issued_by, moved_database,
+    new_authority_command, parse_certificate, read_deny_list, renewal_command,
+};
 use crate::server::ca::existing_authority;
 use crate::server::superseded;
 use crate::shared::check::{
@@ -10,11 +15,6 @@ use crate::shared::inventory::{Entry, from_files, names};
 use crate::shared::listing::renewal;
 use chrono::Utc;
 use libqdevice::base::shell_word;
-use libqdevice::certs::{
-    AUTHORITY_FILE, AUTHORITY_NICKNAME, CertError, Database, DenyList, Filter, Identity, Role,
-    SERVER_NAME, SERVER_NICKNAME, Side, certificate_der, enrol_command, issued_by, moved_database,
-    new_authority_command, parse_certificate, read_deny_list, renewal_command,
-};
 use libqdevice::report::Code;
 use std::path::Path;
 

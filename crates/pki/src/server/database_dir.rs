@@ -5,12 +5,12 @@
 //! move one by one. A directory is a database only while it has the file with the certificates, so
 //! that file leaves first and arrives last.
 
+use crate::certs::DenyList;
 use crate::server::joined::JoinedDir;
 use crate::shared::files::{Owner, beside, names_in};
 use crate::shared::other_files::other_file;
 use chrono::Utc;
-use libqdevice::certs::DenyList;
-use libqdevice::io::durable;
+use qdevice_system::durable;
 use rustix::fs::{AtFlags, CWD, StatxAttributes, StatxFlags, statx};
 use rustix::io::Errno;
 use std::fs::{self, DirBuilder};

@@ -3,17 +3,17 @@
 //! They are files in the directory `joined` beside the server's database. Each starts with the name
 //! of its node.
 
+use crate::certs::{
+    Authority, CertError, LockedDir, OpenTokens, Request, Side, fingerprint, random,
+};
 use crate::server::ca::after_certificates_of;
 use crate::shared::failure::Failure;
 use crate::shared::files::{Owner, open_unlinked};
 use crate::shared::inventory::{JOINED, JOINED_FILE, JOINED_NODE};
 use chrono::Utc;
 use libqdevice::base::hex;
-use libqdevice::certs::{
-    Authority, CertError, LockedDir, OpenTokens, Request, Side, fingerprint, random,
-};
-use libqdevice::io::durable;
 use openssl::x509::X509;
+use qdevice_system::durable;
 use rustix::fs::OFlags;
 use std::fs;
 use std::io::{self, ErrorKind};

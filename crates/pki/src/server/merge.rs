@@ -3,6 +3,9 @@
 //! Either may be the newer one, or each may have news, as two arbiters of one cluster do. So
 //! nothing is removed, and a certificate that either has revoked is revoked afterwards.
 
+use crate::certs::{
+    Crls, DenyList, Filter, Identity, LockedDir, SERVER_NICKNAME, Side, read_deny_list,
+};
 use crate::server::ca::SignedFile;
 use crate::server::database_dir::owner_of;
 use crate::server::joined::JoinedDir;
@@ -12,13 +15,10 @@ use crate::shared::inventory::{Entry, Status, from_files, mark_revoked, newest, 
 use crate::shared::option_values::cluster_name;
 use chrono::Utc;
 use libqdevice::base::{Fingerprint, shell_word};
-use libqdevice::certs::{
-    Crls, DenyList, Filter, Identity, LockedDir, SERVER_NICKNAME, Side, read_deny_list,
-};
+use qdevice_system::problem::Problem;
 use std::collections::BTreeSet;
 use std::fmt;
 use std::path::Path;
-use tool_common::problem::Problem;
 
 /// Additions from a backup. `Display` describes them in whole sentences.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]

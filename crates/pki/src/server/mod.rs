@@ -1,22 +1,20 @@
-//! `corosync-qnetd-certutil`: the CA and the certificates of the server.
+//! The CA and the certificates of the server.
 
-pub(crate) mod answer_join;
-pub(crate) mod archive;
-pub(crate) mod backup;
-pub(crate) mod bundle;
-pub(crate) mod ca;
+pub mod answer_join;
+pub mod archive;
+pub mod backup;
+pub mod bundle;
+pub mod ca;
 pub(crate) mod certificates;
 pub(crate) mod check;
-pub(crate) mod daemon;
+pub mod daemon;
 mod database_dir;
 mod joined;
-pub(crate) mod long_options;
 pub(crate) mod merge;
 mod new_file;
-pub(crate) mod operation;
 pub(crate) mod renewal;
-pub(crate) mod restore;
-pub(crate) mod revocation;
+pub mod restore;
+pub mod revocation;
 pub(crate) mod superseded;
 mod terms;
 pub(crate) mod token_address;

@@ -1,9 +1,9 @@
 //! Writes a file that has no name until it is complete, so that a killed program leaves nothing.
 
+use crate::certs::random;
 use crate::shared::files::{beside, names_in};
 use libqdevice::base::hex;
-use libqdevice::certs::random;
-use libqdevice::io::durable;
+use qdevice_system::durable;
 use rustix::fs::{AtFlags, CWD, Mode, OFlags, linkat};
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write as _};

@@ -1,5 +1,9 @@
 //! `certs renew`: replaces a certificate. The old one is used until the new one is imported.
 
+use crate::certs::{
+    Access, CertError, CertifiedName, Database, Description, Filter, Identity, KeyKind, Profile,
+    SERVER_NICKNAME, Side, certified_names, generate_key, parse_certificate,
+};
 use crate::server::ca::{SignedFile, after_certificates_of, existing_authority};
 use crate::server::database_dir::server_dir;
 use crate::shared::check::policy_fault;
@@ -9,10 +13,6 @@ use crate::shared::inventory::{Status, certificates, date, must_be_renewable, na
 use crate::shared::option_values::cluster_name;
 use chrono::{Days, Utc};
 use libqdevice::base::shell_word;
-use libqdevice::certs::{
-    Access, CertError, CertifiedName, Database, Description, Filter, Identity, KeyKind, Profile,
-    SERVER_NICKNAME, Side, certified_names, generate_key, parse_certificate,
-};
 use openssl::x509::X509;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};

@@ -1,5 +1,8 @@
 //! Gives a server the identity in a backup.
 
+use crate::certs::{
+    AUTHORITY_FILE, CertError, Database, FileOwner, Filter, LockedDir, certificate_der,
+};
 use crate::server::archive::{self, Backup, Files};
 use crate::server::backup::{Stopped, check_usable};
 use crate::server::ca::existing_authority;
@@ -13,10 +16,7 @@ use crate::shared::inventory::from_files;
 use crate::shared::other_files::other_file;
 use chrono::Utc;
 use libqdevice::base::shell_word;
-use libqdevice::certs::{
-    AUTHORITY_FILE, CertError, Database, FileOwner, Filter, LockedDir, certificate_der,
-};
-use libqdevice::io::durable;
+use qdevice_system::durable;
 use rustix::fs::OFlags;
 use std::fs::{self, File};
 use std::io;
@@ -34,7 +34,7 @@ pub enum Restored {
 
 /// Fails if [`restore`] would refuse a backup. Unpacks it into a temporary directory that only this
 /// user can enter.
-pub(super) fn check(dir: &Path, backup: &Backup) -> Result<(), Failure> {
+pub fn check(dir: &Path, backup: &Backup) -> Result<(), Failure> {
     let failed = |error: io::Error| CertError::file(std::env::temp_dir(), error);
     let temporary = tempfile::tempdir().map_err(failed)?;
     let trial = temporary.path().join("nssdb");
@@ -43,7 +43,7 @@ pub(super) fn check(dir: &Path, backup: &Backup) -> Result<(), Failure> {
 }
 
 /// Restores the identity of a server from a backup. The server must be stopped.
-pub(super) fn restore(dir: &Path, backup: &Backup) -> Result<Restored, Failure> {
+pub fn restore(dir: &Path, backup: &Backup) -> Result<Restored, Failure> {
     let _stopped = Stopped::check(server_dir(dir))?;
     let locked = if dir.exists() { Some(lock(dir)?) } else { None };
     let new = database_dir::spare(dir, "new");

@@ -1,5 +1,10 @@
 //! Adds certificates to the list that the server rejects.
 
+use crate::certs::{
+    CertError, CertifiedName, Database, DenyList, FileOwner, Filter, LockedDir, Role, Side,
+    Staging, issued_by, parse_certificate, read_deny_list, twin_fingerprint,
+    twin_fingerprint_below,
+};
 use crate::server::tokens::{end_tokens, ended_text};
 use crate::shared::failure::Failure;
 use crate::shared::files::{lock, must_exist, read_as};
@@ -7,17 +12,12 @@ use crate::shared::inventory::{self, Entry, Location, Status, date};
 use crate::shared::option_values::cluster_name;
 use chrono::{DateTime, Utc};
 use libqdevice::base::{Fingerprint, shell_word};
-use libqdevice::certs::{
-    CertError, CertifiedName, Database, DenyList, FileOwner, Filter, LockedDir, Role, Side,
-    Staging, issued_by, parse_certificate, read_deny_list, twin_fingerprint,
-    twin_fingerprint_below,
-};
-use libqdevice::ipc::QnetdJson;
 use libqdevice::report::ClusterList;
+use qdevice_system::answer::Source;
+use qdevice_system::ipc::QnetdJson;
+use qdevice_system::problem::Problem;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
-use tool_common::answer::Source;
-use tool_common::problem::Problem;
 
 /// Certificates to revoke.
 #[derive(Debug, Clone)]
@@ -262,7 +262,7 @@ fn users_of_certificates(cluster: &str, daemon: Source<'_>) -> BTreeMap<String, 
 }
 
 /// Returns a warning if the list of revoked certificates in `dir` is damaged or has invalid lines.
-pub(super) fn fault_of_list(dir: &Path) -> Option<String> {
+pub fn fault_of_list(dir: &Path) -> Option<String> {
     let fault = read_deny_list(dir).map(|list| list.fault(&dir.join(DenyList::FILE)));
     let fault = fault.unwrap_or_else(Some)?;
     Some(format!(

@@ -1,12 +1,12 @@
 //! Finds expiring certificates that need no warning, because their nodes have obtained new ones
 //! with a token.
 
+use crate::certs::{CertError, Phase, Role, Side};
 use crate::server::daemon::Daemon;
 use crate::shared::inventory::{Entry, Status, mark_revoked};
 use crate::shared::listing::Listing;
-use libqdevice::certs::{CertError, Phase, Role, Side};
-use libqdevice::ipc::QnetdJson;
 use libqdevice::report::ClusterList;
+use qdevice_system::ipc::QnetdJson;
 use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;

@@ -1,13 +1,12 @@
 //! Finds out what a node must know about its cluster before it joins with a token.
 
 use crate::shared::join_link::{Rules, Terms};
-use libqdevice::base::ClusterName;
-use libqdevice::base::Protection;
-use libqdevice::corosync_conf::CorosyncConf;
-use libqdevice::io::{corosync_conf, ipc_client};
-use libqdevice::ipc::QnetdJson;
+use libqdevice::base::{ClusterName, Protection};
 use libqdevice::report::{ClusterList, ClusterReport};
 use libqdevice::server::QnetdSettings;
+use qdevice_system::corosync_conf::{CorosyncConf, file as conf_file};
+use qdevice_system::ipc::QnetdJson;
+use qdevice_system::ipc_client;
 use std::io;
 use std::path::Path;
 use std::time::Duration;
@@ -49,7 +48,7 @@ fn report(cluster: &str) -> Option<ClusterReport> {
 /// Whether corosync runs on this machine as a node of the cluster. A former node may still have the
 /// file.
 fn is_node_of(cluster: &str) -> bool {
-    let Ok(bytes) = corosync_conf::read(Path::new("/etc/corosync/corosync.conf")) else {
+    let Ok(bytes) = conf_file::read(Path::new("/etc/corosync/corosync.conf")) else {
         return false;
     };
     let conf = CorosyncConf::parse(&bytes);

@@ -1,5 +1,6 @@
 //! Tokens with which nodes join a cluster.
 
+use crate::certs::{CertError, CertifiedName, Database, JoinToken, LockedDir, OpenTokens};
 use crate::server::ca::existing_authority;
 use crate::server::database_dir::{owner_of, server_dir};
 use crate::server::joined::JoinedDir;
@@ -10,12 +11,11 @@ use crate::shared::inventory::{date, of_cluster};
 use crate::shared::option_values::cluster_name;
 use chrono::Utc;
 use libqdevice::base::{host_text, shell_word};
-use libqdevice::certs::{CertError, CertifiedName, Database, JoinToken, LockedDir, OpenTokens};
+use qdevice_system::problem::Problem;
+use qdevice_system::supervisor::Supervisor;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 use std::time::Duration;
-use tool_common::problem::Problem;
-use tool_common::supervisor::Supervisor;
 
 /// Properties of a new token.
 #[derive(Debug, Clone)]

@@ -1,14 +1,14 @@
 //! Checks of a database that are common to server and node.
 
+use crate::certs::{
+    Access, AnchorSource, Anchors, Credential, Database, Description, Identity, Phase, Role, Side,
+    issued_by, usage_fault,
+};
 use crate::shared::findings::{Findings, capitalized};
 use crate::shared::inventory::{Entry, Location, Status, date};
 use crate::shared::listing::renewal;
 use chrono::Utc;
 use libqdevice::base::shell_word;
-use libqdevice::certs::{
-    Access, AnchorSource, Anchors, Credential, Database, Description, Identity, Phase, Role, Side,
-    issued_by, usage_fault,
-};
 use libqdevice::report::Code;
 use openssl::ssl::{SslContextBuilder, SslMethod};
 use openssl::x509::X509;

@@ -1,5 +1,5 @@
+use crate::certs::{CertError, Database, Side, with_database};
 use crate::shared::failure::Failure;
-use libqdevice::certs::{CertError, Database, Side, with_database};
 use std::ffi::OsString;
 use std::fmt::{self, Display};
 use std::io::{self, Write};
@@ -90,7 +90,7 @@ impl<'a> Env<'a> {
 
     /// Adds the option `--database` to the commands in a message, if the user has given this
     /// option.
-    pub(crate) fn with_database(&self, text: &str) -> String {
+    pub fn with_database(&self, text: &str) -> String {
         match &self.database {
             Some((side, dir)) => with_database(text, *side, dir),
             None => text.to_owned(),
@@ -98,13 +98,13 @@ impl<'a> Env<'a> {
     }
 
     /// Prints a line. An error does not stop the program, but [`Env::written`] returns it.
-    pub(crate) fn print(&mut self, line: impl Display) {
+    pub fn print(&mut self, line: impl Display) {
         let written = writeln!(self.out, "{line}").and_then(|()| self.out.flush());
         self.unwritten = self.unwritten.take().or(written.err());
     }
 
     /// Fails if a line could not be written to the standard output.
-    pub(crate) fn written(&mut self) -> io::Result<()> {
+    pub fn written(&mut self) -> io::Result<()> {
         self.unwritten.take().map_or(Ok(()), Err)
     }
 
@@ -116,7 +116,7 @@ impl<'a> Env<'a> {
     }
 
     /// Prints a line to standard error.
-    pub(crate) fn print_error(&mut self, line: impl Display) {
+    pub fn print_error(&mut self, line: impl Display) {
         let _ = writeln!(self.err, "{line}");
     }
 }

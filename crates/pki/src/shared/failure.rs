@@ -1,10 +1,10 @@
+use crate::certs::{CertError, Side};
 use anyhow::anyhow;
-use libqdevice::certs::{CertError, Side};
-use tool_common::problem::Problem;
+use qdevice_system::problem::Problem;
 
 /// Reason why a run failed.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Failure {
+pub struct Failure {
     exit: u8,
     cause: Cause,
 }
@@ -20,13 +20,13 @@ enum Cause {
 
 impl Failure {
     /// Creates an error with exit status 1.
-    pub(crate) fn failed(text: impl Into<String>) -> Self {
+    pub fn failed(text: impl Into<String>) -> Self {
         let cause = Cause::Text(text.into());
         Self { exit: 1, cause }
     }
 
     /// Creates an error with exit status 2: an argument is missing, or its file does not exist.
-    pub(crate) fn usage(text: impl Into<String>) -> Self {
+    pub fn usage(text: impl Into<String>) -> Self {
         Self::failed(text).exiting_with(2)
     }
 
@@ -38,16 +38,16 @@ impl Failure {
     }
 
     /// Changes the exit status.
-    pub(crate) fn exiting_with(self, exit: u8) -> Self {
+    pub fn exiting_with(self, exit: u8) -> Self {
         Self { exit, ..self }
     }
 
-    pub(crate) const fn exit(&self) -> u8 {
+    pub const fn exit(&self) -> u8 {
         self.exit
     }
 
     /// Returns the lines for standard error.
-    pub(crate) fn lines(&self, side: Side) -> Vec<String> {
+    pub fn lines(&self, side: Side) -> Vec<String> {
         match &self.cause {
             Cause::Text(text) => vec![text.clone()],
             Cause::Problem(problem) => vec![problem.to_string()],
@@ -87,3 +87,6 @@ impl From<Problem> for Failure {
         Self { exit: 1, cause }
     }
 }
+
+/// A value whose error the operation reports, because other errors take precedence.
+pub type Deferred<T> = Result<T, Failure>;

@@ -1,5 +1,5 @@
+use crate::certs::{CertError, FileOwner, LockedDir};
 use crate::shared::failure::Failure;
-use libqdevice::certs::{CertError, FileOwner, LockedDir};
 use rustix::fs::{Mode, OFlags};
 use rustix::process::{geteuid, umask};
 use std::fs::{self, File};

@@ -1,18 +1,18 @@
-use crate::shared::command_line::Format;
+use crate::certs::{CertError, Side};
 use crate::shared::env::Env;
 use crate::shared::listing::{SCHEMA, side_name};
-use libqdevice::certs::{CertError, Side};
 use libqdevice::report::Code;
-use libqdevice::report::checks::{self, Finding};
-use libqdevice::report::fix::{Fix, by_hand};
+use qdevice_health::checks::{self, Finding};
+use qdevice_health::fix::{Fix, by_hand};
+use qdevice_system::Format;
 use serde::Serialize;
 use std::path::Path;
 
-pub(crate) use libqdevice::report::checks::Severity;
+pub(crate) use libqdevice::report::Severity;
 
 /// Results of the checks of a database, in their order.
 #[derive(Debug)]
-pub(crate) struct Findings {
+pub struct Findings {
     side: Side,
     found: Vec<Finding>,
 }
@@ -26,7 +26,7 @@ struct Report<'a> {
 }
 
 impl Findings {
-    pub(crate) const fn of(side: Side) -> Self {
+    pub const fn of(side: Side) -> Self {
         Self {
             side,
             found: Vec::new(),
@@ -34,7 +34,7 @@ impl Findings {
     }
 
     /// Makes checks of the database in `dir` for a tool.
-    pub(crate) fn collect(
+    pub fn collect(
         side: Side,
         dir: &Path,
         checks: impl FnOnce(&mut Env<'_>, &mut Self),
@@ -51,11 +51,11 @@ impl Findings {
         self.found.push(Finding::ok(text));
     }
 
-    pub(crate) fn warning(&mut self, code: Code, text: impl Into<String>, fix: impl Into<String>) {
+    pub fn warning(&mut self, code: Code, text: impl Into<String>, fix: impl Into<String>) {
         self.found.push(Finding::warning(code, text, run(fix)));
     }
 
-    pub(crate) fn error(&mut self, code: Code, text: impl Into<String>, fix: impl Into<String>) {
+    pub fn error(&mut self, code: Code, text: impl Into<String>, fix: impl Into<String>) {
         self.found.push(Finding::error(code, text, run(fix)));
     }
 
@@ -67,7 +67,7 @@ impl Findings {
     }
 
     /// Adds an error, with the command that fixes it if there is one.
-    pub(crate) fn failed(&mut self, error: &CertError) {
+    pub fn failed(&mut self, error: &CertError) {
         self.found.push(Finding {
             severity: Severity::Error,
             code: code_of(error),
@@ -100,7 +100,7 @@ impl Findings {
     }
 
     /// Prints all results. Returns the exit status.
-    pub(crate) fn show(self, env: &mut Env<'_>, format: Format) -> u8 {
+    pub fn show(self, env: &mut Env<'_>, format: Format) -> u8 {
         let side = self.side;
         let mut found = self.into_list(env);
         // `--check` prints bare commands.

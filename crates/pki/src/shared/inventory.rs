@@ -1,14 +1,14 @@
 //! Lists the certificates of this host: those in its database and in files beside it.
 
-use crate::shared::failure::Failure;
-use crate::shared::files;
-use chrono::{DateTime, Utc};
-use libqdevice::base::{Fingerprint, is_unprintable};
-use libqdevice::certs::{
+use crate::certs::{
     AUTHORITY_NICKNAME, Access, CLUSTER_NICKNAME, CertError, Crls, Database, Description, Filter,
     Identity, Phase, Role, SERVER_NICKNAME, Side, Stored, certified_names, fingerprint,
     fingerprints_in, issued_by, parse_certificate, read_deny_list,
 };
+use crate::shared::failure::Failure;
+use crate::shared::files;
+use chrono::{DateTime, Utc};
+use libqdevice::base::{Fingerprint, is_unprintable};
 use openssl::pkey::{HasPublic, PKeyRef};
 use openssl::x509::{X509, X509Ref};
 use std::collections::BTreeMap;

@@ -1,8 +1,8 @@
 //! Messages between a node and the server while the node joins with a token. Each message is one
 //! line of JSON, sent over TLS.
 
+use crate::certs::TokenFault;
 use libqdevice::base::{Algorithm, NodeId, TieBreaker};
-use libqdevice::certs::TokenFault;
 use openssl::ssl::SslRef;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};

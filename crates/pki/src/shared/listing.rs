@@ -1,10 +1,10 @@
 //! `--list` and `certs list`: all certificates of this host.
 
-use crate::shared::command_line::Format;
+use crate::certs::{CertError, Filter, Phase, Role, Side, renewal_command, with_database};
 use crate::shared::env::Env;
 use crate::shared::inventory::{self, Entry, Location, Status, date};
 use chrono::{DateTime, Utc};
-use libqdevice::certs::{CertError, Filter, Phase, Role, Side, renewal_command, with_database};
+use qdevice_system::Format;
 use serde::{Serialize, Serializer};
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -19,7 +19,7 @@ pub struct Listing {
 }
 
 impl Listing {
-    pub(crate) fn read(dir: &Path, side: Side) -> Result<Self, CertError> {
+    pub fn read(dir: &Path, side: Side) -> Result<Self, CertError> {
         let now = Utc::now();
         Ok(Self {
             entries: inventory::certificates(dir, side, &Filter::All, now)?,
@@ -33,7 +33,7 @@ impl Listing {
         &mut self.entries
     }
 
-    pub(crate) fn print(&self, env: &mut Env<'_>, format: Format) {
+    pub fn print(&self, env: &mut Env<'_>, format: Format) {
         match format {
             Format::Text => env.print(self),
             Format::Json => env.print_json(self),

@@ -1,9 +1,9 @@
+use crate::certs::{CertError, Database, FileOwner, LockedDir, Staging, random};
 use crate::shared::env::Env;
 use crate::shared::failure::Failure;
 use crate::shared::files::{Owner, lock, open_unlinked};
 use libqdevice::base::hex;
-use libqdevice::certs::{CertError, Database, FileOwner, LockedDir, Staging, random};
-use libqdevice::io::durable;
+use qdevice_system::durable;
 use rustix::fs::OFlags;
 use std::fs;
 use std::os::unix::fs::DirBuilderExt as _;

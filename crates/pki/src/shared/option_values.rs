@@ -1,10 +1,10 @@
 //! Parsers for the values of command line options.
 
+use crate::certs::{CertError, CertifiedName, KeyKind, parse_address};
 use crate::shared::failure::Failure;
 pub use chrono::Days;
 use libqdevice::base::Fingerprint;
-use libqdevice::certs::{CertError, CertifiedName, KeyKind, parse_address};
-use libqdevice::io::options::Given;
+use qdevice_system::options::Given;
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::PathBuf;
@@ -12,7 +12,7 @@ use std::time::Duration;
 
 /// Handling of a database or certificate that already exists.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Existing {
+pub enum Existing {
     /// Keep it, and create no new one.
     Keep,
     /// Create a new one. The old one stays under another name, or until it expires.
@@ -20,14 +20,14 @@ pub(crate) enum Existing {
 }
 
 impl Existing {
-    pub(crate) const fn replace_if(replaces: bool) -> Self {
+    pub const fn replace_if(replaces: bool) -> Self {
         if replaces { Self::Replace } else { Self::Keep }
     }
 }
 
 /// Fails if the value of an option is invalid, even if a later option replaces it or the operation
 /// does not use it.
-pub(super) fn check_value(Given { long, value, .. }: &Given) -> Result<(), Failure> {
+pub fn check_value(Given { long, value, .. }: &Given) -> Result<(), Failure> {
     match long.as_deref() {
         Some("key-type") => parse(value, key_kind).map(drop),
         Some("days") => parse(value, days).map(drop),
@@ -37,7 +37,7 @@ pub(super) fn check_value(Given { long, value, .. }: &Given) -> Result<(), Failu
 }
 
 /// Fails if an option is misplaced: it is given without one of the operations that use it.
-pub(crate) fn only_with(option: &str, operations: &str, is_misplaced: bool) -> Result<(), Failure> {
+pub fn only_with(option: &str, operations: &str, is_misplaced: bool) -> Result<(), Failure> {
     if is_misplaced {
         let text = format!("Option {option} is only valid with {operations}");
         return Err(Failure::usage(text));
@@ -46,7 +46,7 @@ pub(crate) fn only_with(option: &str, operations: &str, is_misplaced: bool) -> R
 }
 
 /// Checks the cluster name of option `-n`.
-pub(crate) fn cluster_name(name: &OsStr) -> Result<CertifiedName, Failure> {
+pub fn cluster_name(name: &OsStr) -> Result<CertifiedName, Failure> {
     if name.is_empty() {
         return Err(Failure::usage("You have to specify cluster name"));
     }
@@ -60,19 +60,19 @@ pub(crate) fn cluster_name(name: &OsStr) -> Result<CertifiedName, Failure> {
 
 /// Returns the absolute path of a directory, so that commands in messages work in every working
 /// directory.
-pub(crate) fn directory(value: &OsStr) -> Result<PathBuf, Failure> {
+pub fn directory(value: &OsStr) -> Result<PathBuf, Failure> {
     std::path::absolute(value)
         .map_err(|_| Failure::usage("The path of the database directory is empty"))
 }
 
 /// The signature that clap takes, so `corosync-qnetd-tool` has the same parsers.
-pub(crate) type Parser<T> = fn(&str) -> Result<T, String>;
+pub type Parser<T> = fn(&str) -> Result<T, String>;
 
-pub(crate) fn parse<T>(value: &OsStr, parser: Parser<T>) -> Result<T, Failure> {
+pub fn parse<T>(value: &OsStr, parser: Parser<T>) -> Result<T, Failure> {
     parser(&value.to_string_lossy()).map_err(Failure::usage)
 }
 
-pub(crate) fn key_kind(text: &str) -> Result<KeyKind, String> {
+pub fn key_kind(text: &str) -> Result<KeyKind, String> {
     let names = KeyKind::NAMES.map(|(name, _)| name).join(", ");
     KeyKind::named(text.trim()).ok_or_else(|| format!("The key type must be one of {names}"))
 }

@@ -4,10 +4,10 @@ use super::lifetime::Lifetime;
 use super::peer_check::{Dates, PeerCheck, Refused, Why, is_misdated, owned};
 use super::revocations::{Chain, Revocations};
 use super::transport::{Encrypted, PrefixedStream, Transport};
-use crate::base::Fingerprint;
 use crate::certs::{
     Anchors, CertError, Credential, DenyList, Role, Side, certified_names, fingerprint,
 };
+use libqdevice::base::Fingerprint;
 use openssl::ssl::{Ssl, SslContext, SslVerifyMode};
 use std::collections::BTreeSet;
 use std::pin::Pin;

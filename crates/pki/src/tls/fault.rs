@@ -1,8 +1,8 @@
 use super::peer_check::{PeerCheck, Refused, Why};
 use crate::certs::Side;
-use crate::io::is_closed_by_peer;
 use openssl::asn1::Asn1Time;
 use openssl::ssl::{Error, ErrorCode};
+use qdevice_system::is_closed_by_peer;
 use std::ffi::c_int;
 use std::io;
 use std::time::Duration;

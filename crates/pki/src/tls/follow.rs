@@ -1,14 +1,13 @@
 use super::lifetime::Lifetime;
 use super::watch::Watch;
-use crate::base::Level;
 use crate::certs::{AnchorSource, CertError, Side, with_database};
-use crate::events::{Event, EventKind};
-use crate::io::log::tell;
-use std::fmt;
-use std::io;
+use libqdevice::base::Level;
+use qdevice_health::events::{Event, EventKind};
+use qdevice_system::log::tell;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
+use std::{fmt, io};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout_at};

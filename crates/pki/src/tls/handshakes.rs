@@ -5,12 +5,12 @@ use crate::certs::{
     Anchors, Authority, CertifiedName, Credential, DenyList, KeyKind, Request, SERVER_NAME,
     fingerprint, generate_key,
 };
-use crate::io::framed::{Framed, Reading};
-use crate::io::is_closed_by_peer;
-use crate::wire::{Echo, Message};
 use chrono::{DateTime, Utc};
+use libqdevice::wire::{Echo, Message};
 use openssl::error::ErrorStack;
 use openssl::ssl::{SslContext, SslMethod, SslVersion};
+use qdevice_system::framed::{Framed, Reading};
+use qdevice_system::is_closed_by_peer;
 use std::future::poll_fn;
 use std::pin::Pin;
 use std::task::Context;

@@ -1,9 +1,9 @@
 use super::peer_check::shown_name;
-use crate::base::shell_word;
 use crate::certs::{
     Anchors, Credential, Description, Role, Side, certified_names, renewal_command,
 };
-use crate::report::{Certificate, Moment};
+use libqdevice::base::shell_word;
+use libqdevice::report::{Certificate, Moment};
 use openssl::asn1::{Asn1Time, Asn1TimeRef};
 use openssl::error::ErrorStack;
 use openssl::x509::{X509, X509Ref};

@@ -1,5 +1,5 @@
-use crate::base::Fingerprint;
 use crate::certs::{Anchors, CertError, DenyList, fingerprint, twin_fingerprint_below};
+use libqdevice::base::Fingerprint;
 use openssl::x509::X509;
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};

@@ -1,10 +1,11 @@
 //! Changes of the quorum device that keep every setting which they do not concern.
 
+use super::CorosyncConf;
 use super::edit::{DEVICE, Existing, NET, Refusal};
 use super::reader::{Item, Line, joined};
-use super::votequorum::{EXPECTED, TWO_NODE};
-use super::{CorosyncConf, Remedy};
-use crate::base::Algorithm;
+use super::votequorum::TWO_NODE;
+use libqdevice::base::Algorithm;
+use qdevice_health::remedy::{EXPECTED, Remedy};
 use std::collections::BTreeMap;
 use std::fmt;
 

@@ -1,8 +1,8 @@
 //! Adds a quorum device to `corosync.conf`.
 
 use super::reader::{Item, Key, Line, Section, joined};
-use super::votequorum::{DEVICE_VOTES, EXPECTED};
-use super::{ConfFault, Conflict, CorosyncConf, Problem, Remedy};
+use super::{ConfFault, Conflict, CorosyncConf, Problem};
+use qdevice_health::remedy::{DEVICE_VOTES, EXPECTED, Remedy};
 
 /// Reason why the device cannot be added. `Display` names the line.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

@@ -3,9 +3,11 @@
 //! The reader accepts what corosync accepts and finds the same keys and values. The editor keeps
 //! every byte that it does not change. Text in this file need not be UTF-8.
 
+mod cmap;
 mod device;
 mod edit;
 mod fault;
+pub mod file;
 mod proxmox;
 mod reader;
 #[cfg(test)]
@@ -16,4 +18,4 @@ pub use device::KeyChange;
 pub use edit::Refusal;
 pub use fault::{ConfFault, Reason};
 pub use reader::{ConfKey, CorosyncConf, ValueType};
-pub use votequorum::{Conflict, EXCLUDED_UNTIL_RESTART, Problem, Remedy};
+pub use votequorum::{Conflict, Problem};

@@ -92,7 +92,7 @@ mod tests {
 
     #[test]
     fn example_of_the_manual_fits() {
-        let manual = include_str!("../../../man/corosync-qdevice.8");
+        let manual = include_str!("../../../../man/corosync-qdevice.8");
         let example = manual
             .split(".EX\nquorum {\n")
             .nth(1)

@@ -1,5 +1,6 @@
 use super::*;
-use crate::base::Algorithm;
+use libqdevice::base::Algorithm;
+use qdevice_health::remedy::Remedy;
 
 const CLINIC: &str = "\
 # cluster of the clinic

@@ -1,7 +1,10 @@
 //! Settings that exclude a quorum device. [C: exec/votequorum.c, `votequorum_readconfig`]
 
 use super::CorosyncConf;
-use crate::base::{Algorithm, ConfiguredVotes, NodeId};
+use libqdevice::base::{Algorithm, ConfiguredVotes, NodeId};
+use qdevice_health::remedy::{
+    ALLOW_DOWNSCALE, AUTO_TIE_BREAKER, DEVICE_VOTES, EXPECTED, LAST_MAN_STANDING, PROVIDER, Remedy,
+};
 use std::collections::BTreeMap;
 use std::fmt::{self, Display};
 
@@ -62,57 +65,6 @@ pub enum Problem {
     )]
     TooManyVotes(u64),
 }
-
-/// Change of a key in `corosync.conf`. `Display` says what to do.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum Remedy {
-    #[error("remove {0}")]
-    Remove(&'static str),
-    #[error("set {0} to {1}")]
-    Set(&'static str, String),
-    /// Both keys at once, because the cluster is not safe with only one of the changes.
-    #[error("set {DEVICE_VOTES} to {device} and {EXPECTED} to {expected}")]
-    SetVotes { device: u32, expected: u32 },
-    /// Only the administrator can decide this.
-    #[error(
-        "set quorum_votes to 1 for all nodes, or use the lms algorithm and set {DEVICE_VOTES} to {device} and {EXPECTED} to {expected}"
-    )]
-    EvenVotes { device: u32, expected: u32 },
-    /// Only the administrator can decide this.
-    #[error("give the nodes fewer votes")]
-    FewerVotes,
-    /// A change that only a person can make.
-    #[error("{0}")]
-    ByHand(String),
-}
-
-impl From<&str> for Remedy {
-    fn from(change: &str) -> Self {
-        Self::ByHand(change.to_owned())
-    }
-}
-
-impl Remedy {
-    /// Returns the keys that change.
-    pub fn keys(&self) -> &[&'static str] {
-        match self {
-            Self::Remove(key) | Self::Set(key, _) => std::slice::from_ref(key),
-            Self::SetVotes { .. } => &[DEVICE_VOTES, EXPECTED],
-            Self::EvenVotes { .. } | Self::FewerVotes => &["nodelist.node.quorum_votes"],
-            Self::ByHand(_) => &[],
-        }
-    }
-
-    /// Whether a running corosync applies the change only after a restart.
-    pub fn needs_restart(&self) -> bool {
-        let mut keys = self.keys().iter();
-        keys.any(|key| *key == PROVIDER || EXCLUDED_UNTIL_RESTART.contains(key))
-    }
-}
-
-/// Keys that exclude a quorum device, and that corosync reads only when it starts.
-pub const EXCLUDED_UNTIL_RESTART: [&str; 3] =
-    [ALLOW_DOWNSCALE, AUTO_TIE_BREAKER, LAST_MAN_STANDING];
 
 impl Display for Conflict {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -392,11 +344,5 @@ impl Nodes {
     }
 }
 
-const PROVIDER: &str = "quorum.provider";
 const VOTEQUORUM: &str = "corosync_votequorum";
 pub(super) const TWO_NODE: &str = "quorum.two_node";
-const ALLOW_DOWNSCALE: &str = "quorum.allow_downscale";
-const LAST_MAN_STANDING: &str = "quorum.last_man_standing";
-const AUTO_TIE_BREAKER: &str = "quorum.auto_tie_breaker";
-pub(super) const EXPECTED: &str = "quorum.expected_votes";
-pub(super) const DEVICE_VOTES: &str = "quorum.device.votes";

@@ -1,14 +1,19 @@
+//! The options of the daemons on this host. The tools check them with the daemons' own parsers.
+
+pub mod qdevice;
+pub mod qnetd;
+
 use crate::answer::Source;
-use crate::service::output_of;
+use crate::option_files::{OptionFiles, assignments, variable_of, words};
+use crate::options::{Given, flag, parse, program, valued};
+use crate::program::output_of;
 use crate::supervisor::Supervisor;
 use libqdevice::client::QdeviceSettings;
-use libqdevice::io::option_files::{OptionFiles, assignments, variable_of, words};
-use libqdevice::io::options::{Given, flag, parse, program, valued};
 use libqdevice::report::Code;
-use libqdevice::report::checks::Finding;
-use libqdevice::report::fix::by_hand;
 use libqdevice::server::QnetdSettings;
 use libqdevice::settings::{Settings, split};
+use qdevice_health::checks::Finding;
+use qdevice_health::fix::by_hand;
 use std::ffi::{OsStr, OsString};
 use std::fs;
 use std::os::unix::ffi::OsStrExt as _;

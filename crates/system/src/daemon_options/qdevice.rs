@@ -1,10 +1,10 @@
 //! Command line, compatible with the C program.
 
+use crate::log::{Debug, Place};
+use crate::options::{BadOption, flag, parse, program, valued};
+use crate::{help_options, socket_group};
 use clap::Command;
 use libqdevice::client::QdeviceSettings;
-use libqdevice::io::log::{Debug, Place};
-use libqdevice::io::options::{BadOption, flag, parse, program, valued};
-use libqdevice::io::{help_options, socket_group};
 use libqdevice::settings::{Settings, SettingsError, split};
 use std::ffi::OsString;
 

@@ -1,49 +1,51 @@
+//! Command line of `corosync-qnetd`, compatible with the C program.
+
+use crate::log::{Debug, Place};
+use crate::option_files::OptionFiles;
+use crate::options::{BadOption, flag, parse, program, valued};
+use crate::{help_hint, help_options, socket_group};
 use libqdevice::base::{Algorithm, TlsSupport};
-use libqdevice::io::log::{Debug, Place};
-use libqdevice::io::option_files::OptionFiles;
-use libqdevice::io::options::{BadOption, flag, parse, program, valued};
-use libqdevice::io::{help_hint, help_options, socket_group};
 use libqdevice::server::QnetdSettings;
 use libqdevice::settings::{Deprecated, Settings, SettingsError, bool_word, number, split};
 use libqdevice::wire::{MsgType, algorithm_number};
 use std::ffi::OsString;
 
 /// Name of the program, printed before its messages.
-pub(crate) const NAME: &str = "corosync-qnetd";
+pub const NAME: &str = "corosync-qnetd";
 
 /// Parsed command line.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Cli {
     /// Address to listen on (`-4`, `-6`, `-l`, `-p`).
-    pub(crate) listen: Listen,
+    pub listen: Listen,
     /// Whether clients may or must use TLS (`-s`).
-    pub(crate) tls: TlsSupport,
+    pub tls: TlsSupport,
     /// Whether clients must present a certificate (`-c`).
-    pub(crate) client_cert_required: bool,
+    pub client_cert_required: bool,
     /// Maximum number of clients (`-m`). `None` means no limit.
-    pub(crate) max_clients: Option<u64>,
+    pub max_clients: Option<u64>,
     /// Whether the daemon stays in the foreground (`-f`).
-    pub(crate) place: Place,
+    pub place: Place,
     /// Whether debug messages are logged (`-d`).
-    pub(crate) debug: Debug,
+    pub debug: Debug,
     /// Advanced settings (`-S`).
-    pub(crate) settings: QnetdSettings,
+    pub settings: QnetdSettings,
     /// Group id of the control socket.
-    pub(crate) group: Option<u32>,
+    pub group: Option<u32>,
 }
 
 /// Address the server listens on.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Listen {
-    pub(crate) family: Family,
+pub struct Listen {
+    pub family: Family,
     /// Host from the command line. `None` means every address.
-    pub(crate) host: Option<String>,
-    pub(crate) port: u16,
+    pub host: Option<String>,
+    pub port: u16,
 }
 
 /// Address family to listen on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Family {
+pub enum Family {
     Any,
     V4,
     V6,
@@ -51,7 +53,7 @@ pub(crate) enum Family {
 
 /// Action requested on the command line.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Invocation {
+pub enum Invocation {
     Serve(Box<Cli>),
     ShowHelp,
     ShowUsage,
@@ -63,7 +65,7 @@ pub(crate) enum Invocation {
 
 /// Why the command line is rejected. The messages are those of the C program.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum CliError {
+pub enum CliError {
     /// Invalid option. The usage text is printed after the message.
     Option(BadOption),
     Value(String),
@@ -125,7 +127,7 @@ corosync-qnetd-tool -l -v";
 /// Parses the command line. `args` starts with the name of the program.
 ///
 /// Deprecated settings are added to `deprecated`, even if an error follows.
-pub(crate) fn read(
+pub fn read(
     args: impl IntoIterator<Item = OsString>,
     deprecated: &mut Vec<Deprecated>,
 ) -> Result<Invocation, CliError> {
@@ -162,7 +164,7 @@ pub fn check_options(args: Vec<OsString>) -> Result<(), String> {
 /// because of `/etc/sysconfig`.
 ///
 /// crmsh creates that file without asking. The C unit of Debian does not read it.
-pub(crate) fn has_lost_required_tls(args: &[OsString]) -> bool {
+pub fn has_lost_required_tls(args: &[OsString]) -> bool {
     let last_mode = |args: &[OsString]| {
         let given = parse(&command(), args.to_vec()).into_iter().flatten();
         given.rev().find(|option| option.letter == 's')
@@ -196,7 +198,7 @@ impl Default for Cli {
 
 impl Cli {
     /// Returns the listening address as shown by the status command.
-    pub(crate) fn address(&self) -> String {
+    pub fn address(&self) -> String {
         let Listen { host, port, .. } = &self.listen;
         format!("{}:{port}", host.as_deref().unwrap_or("*"))
     }
@@ -270,7 +272,7 @@ fn tls(text: &str) -> Result<TlsSupport, String> {
 }
 
 /// Returns the text of `-h`.
-pub(crate) fn usage() -> String {
+pub fn usage() -> String {
     format!(
         "usage: {NAME} [-46dfhv] [-l listen_addr] [-p listen_port] [-s tls]\n{:14}[-c \
          client_cert_required] [-m max_clients] [-S option=value[,option2=value2,...]]\n{}",
@@ -280,7 +282,7 @@ pub(crate) fn usage() -> String {
 }
 
 /// Returns the text of `-v`.
-pub(crate) fn version() -> String {
+pub fn version() -> String {
     let algorithms =
         Algorithm::ALL.map(|one| format!("{} ({})", one.title(), algorithm_number(one)));
     let messages: Vec<String> = MsgType::upstream()

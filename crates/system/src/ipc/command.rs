@@ -1,5 +1,5 @@
 use super::NotSendable;
-use crate::base::Verbosity;
+use libqdevice::base::Verbosity;
 
 /// Command that a tool sends to its daemon. The reply is text for people, not JSON.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -75,8 +75,8 @@ pub(super) fn quote(name: &[u8], line: &mut Vec<u8>) -> Result<(), NotSendable> 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::base::ClusterName;
     use crate::ipc::QnetdRequest;
+    use libqdevice::base::ClusterName;
     use proptest::prelude::*;
 
     #[test]

@@ -1,7 +1,7 @@
 use super::command::quote;
 use super::words::Words;
 use super::{NotSendable, RequestError, Split};
-use crate::base::{ClusterName, NodeNames};
+use libqdevice::base::{ClusterName, NodeNames};
 
 /// Request from `corosync-qnetd-tool` to its daemon for a reply in JSON. The C programs do not
 /// support JSON.

@@ -1,6 +1,6 @@
 use super::words::{Quoting, Words};
 use super::{QdeviceJson, QnetdJson, RequestError};
-use crate::base::{ClusterName, Verbosity};
+use libqdevice::base::{ClusterName, Verbosity};
 
 /// Request from `corosync-qnetd-tool` to its daemon. [C: qnetd-ipc.c, `qnetd_ipc_parse_line`]
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]

@@ -1,5 +1,5 @@
 use super::RequestError;
-use crate::base::{NodeId, NodeNames};
+use libqdevice::base::{NodeId, NodeNames};
 use std::collections::BTreeSet;
 
 /// Simulated split of a cluster.
@@ -83,7 +83,7 @@ fn text(ids: &BTreeSet<NodeId>) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::base::NodeName;
+    use libqdevice::base::NodeName;
 
     #[test]
     fn split_is_parsed_and_printed_alike() {

@@ -1,7 +1,7 @@
 use super::{Answer, IpcEvent, Limits, Places, Question, Then};
-use crate::io::clock;
-use crate::io::log::tell;
+use crate::clock;
 use crate::ipc::{Piece, Reply, RequestError, SendMode};
+use crate::log::tell;
 use std::io;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};

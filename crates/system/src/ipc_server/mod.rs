@@ -7,10 +7,10 @@ mod socket;
 
 use super::log::tell;
 use super::sockets::AcceptBackoff;
-use crate::base::Time;
-use crate::io::clock;
+use crate::clock;
 use crate::ipc::{Piece, Reply};
 use conversation::converse;
+use libqdevice::base::Time;
 use socket::SocketFile;
 pub use socket::{IpcOptions, IpcSocket};
 use std::sync::Arc;

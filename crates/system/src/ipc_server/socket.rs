@@ -1,15 +1,14 @@
 use super::{Ipc, Limits};
-use crate::io::ipc_client::PATH_MAX;
-use crate::settings::Umask;
+use crate::ipc_client::PATH_MAX;
+use libqdevice::settings::Umask;
 use rustix::fs::Mode;
 use rustix::io::Errno;
 use rustix::net::{AddressFamily, SocketAddrUnix, SocketFlags, SocketType};
-use std::fs;
-use std::io;
 use std::os::fd::OwnedFd;
 use std::os::unix::fs::{FileTypeExt, MetadataExt};
 use std::os::unix::net::UnixListener as StdListener;
 use std::path::{Path, PathBuf};
+use std::{fs, io};
 use tokio::net::UnixListener;
 use tokio::sync::Semaphore;
 

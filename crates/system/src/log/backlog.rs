@@ -1,7 +1,7 @@
 use super::fields::{Fields, is_connection_to};
 use super::line::Line;
-use crate::base::{Level, LogRateLimit, Repeats, Time};
-use crate::io::clock;
+use crate::clock;
+use libqdevice::base::{Level, LogRateLimit, Repeats, Time};
 use std::collections::VecDeque;
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;

@@ -1,5 +1,5 @@
-use crate::base::{ClusterName, Facts, NodeId, Repeats};
-use crate::report::phrases::prefix;
+use libqdevice::base::phrases::prefix;
+use libqdevice::base::{ClusterName, Facts, NodeId, Repeats};
 use std::fmt;
 
 /// Structured fields of a log line as text, one for each field of the journal.

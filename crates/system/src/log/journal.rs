@@ -1,7 +1,7 @@
 use super::Debug;
 use super::fields::Fields;
 use super::line::Line;
-use crate::base::Level;
+use libqdevice::base::Level;
 use std::io;
 use tracing::{Dispatch, dispatcher};
 use tracing_journald::{Priority, PriorityMappings};

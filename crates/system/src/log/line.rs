@@ -1,7 +1,7 @@
 use super::fields::{Fields, shorten};
-use crate::base::{Level, escape_controls};
-use crate::io::clock;
+use crate::clock;
 use chrono::{DateTime, Local};
+use libqdevice::base::{Level, escape_controls};
 use std::fmt::Write;
 
 /// A log line.

@@ -13,8 +13,8 @@ mod relay;
 mod sink;
 mod syslog;
 
-use crate::base::{ClusterName, Facts, Level, NodeId, Repeats};
 use fields::Origin;
+use libqdevice::base::{ClusterName, Facts, Level, NodeId, Repeats};
 use relay::{FromTracing, Relay};
 use sink::Sinks;
 use std::fmt::Display;
@@ -124,10 +124,10 @@ impl Drop for Log {
 #[macro_export]
 macro_rules! tell {
     ($level:ident, $($text:tt)+) => {
-        $crate::io::log::tell($crate::base::Level::$level, &std::format_args!($($text)+))
+        $crate::log::tell(::libqdevice::base::Level::$level, &std::format_args!($($text)+))
     };
 }
-pub use super::super::tell;
+pub use super::tell;
 
 /// Logs a line at the given level.
 pub fn tell(level: Level, text: &impl Display) {

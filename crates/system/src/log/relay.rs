@@ -1,7 +1,7 @@
 use super::backlog::Backlog;
 use super::fields::{Fields, Origin};
 use super::line::Line;
-use crate::base::{Facts, Level, Repeats};
+use libqdevice::base::{Facts, Level, Repeats};
 use std::fmt::{self, Display, Write};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -104,7 +104,7 @@ impl Visit for Text {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::base::NodeId;
+    use libqdevice::base::NodeId;
     use std::sync::mpsc;
     use std::time::Duration;
     use tracing_subscriber::layer::SubscriberExt;

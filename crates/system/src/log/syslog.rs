@@ -1,6 +1,6 @@
 use super::Debug;
 use super::line::Line;
-use crate::base::Level;
+use libqdevice::base::Level;
 use std::io;
 use std::os::unix::net::UnixDatagram;
 use std::path::{Path, PathBuf};

@@ -1,6 +1,6 @@
 use super::Feed;
-use crate::events::{Event, Outbox, Source, StoredAlarms};
-use crate::io::clock;
+use crate::clock;
+use qdevice_health::events::{Event, Outbox, Source, StoredAlarms};
 use tokio::sync::mpsc::{self, Receiver, Sender};
 
 /// Publishes the events of a daemon. Never blocks its main loop.

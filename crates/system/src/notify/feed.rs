@@ -1,6 +1,6 @@
-use crate::base::{Millis, Time};
-use crate::events::{Event, Record, Source};
-use crate::io::clock;
+use crate::clock;
+use libqdevice::base::{Millis, Time};
+use qdevice_health::events::{Event, Record, Source};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -184,7 +184,7 @@ const BATCH_DELAY: Duration = Duration::from_millis(10);
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::events::EventKind;
+    use qdevice_health::events::EventKind;
 
     fn reload() -> Event {
         EventKind::CertificatesReloaded {

@@ -1,6 +1,6 @@
 use super::{Missed, Records};
-use crate::events::{SCHEMA, Source};
-use crate::io::clock;
+use crate::clock;
+use qdevice_health::events::{SCHEMA, Source};
 use tokio::sync::mpsc;
 
 /// Converts records to lines of JSON until the receiver is dropped. Must be called within a Tokio
@@ -53,7 +53,7 @@ const BUFFERED_LINES: usize = 16;
 mod tests {
     use super::super::Feed;
     use super::*;
-    use crate::events::EventKind;
+    use qdevice_health::events::EventKind;
 
     #[tokio::test]
     async fn slow_reader_gets_events_missed_line() {

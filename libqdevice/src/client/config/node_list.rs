@@ -307,9 +307,12 @@ mod tests {
 
     #[test]
     fn reads_votes_and_addresses_of_a_file() {
-        let file =
-            b"nodelist {\nnode {\nnodeid: 4\nquorum_votes: 3\nring0_addr: a\nring7_addr: b\n}\n}\n";
-        let cmap = CmapSnapshot::from(&crate::corosync_conf::CorosyncConf::parse(file));
+        let cmap = cmap(&[
+            ("nodelist.node.0.nodeid", CmapValue::U32(4)),
+            ("nodelist.node.0.quorum_votes", CmapValue::U32(3)),
+            ("nodelist.node.0.ring0_addr", CmapValue::Str("a".into())),
+            ("nodelist.node.0.ring7_addr", CmapValue::Str("b".into())),
+        ]);
         assert_eq!(node_votes(&cmap), [(NodeId(4), 3)].into());
         assert_eq!(
             node_addresses(&cmap),

@@ -1,6 +1,6 @@
+use crate::base::phrases::with_port;
 use crate::base::{Heuristics, Millis, RingId, Vote, VoteReason};
 use crate::client::{ConfigFault, LinkFault, Reason};
-use crate::report::phrases::with_port;
 use crate::report::{Exclusion, ForcedEnd};
 
 /// Notice for the operator. `Display` is the log line.
@@ -65,8 +65,9 @@ pub enum Notice {
     /// Explains a refusal of the server.
     #[error("{0}")]
     Hint(&'static str),
-    /// Follows [`Ended`](Self::Ended) if the node stays excluded until an administrator acts.
-    #[error("{}. Fix: {}", .0.text(), .0.fix())]
+    /// Follows [`Ended`](Self::Ended) if the node stays excluded until an administrator acts. The
+    /// daemon adds the fix.
+    #[error("{}", .0.text())]
     Excluded(Exclusion),
     #[error("Sleeping for {} ms before reconnect", .0.0)]
     Sleeping(Millis),

@@ -6,7 +6,7 @@ use crate::client::tests::harness::{
     preinit_reply, vote_info,
 };
 use crate::client::{Action, Event, Link, LinkFault, Notice, StartFacts};
-use crate::report::{HealthState, HeuristicsMode, judge};
+use crate::report::HeuristicsMode;
 use crate::vote::WaitForAll;
 use crate::wire::{InitReply, LeaseUpdate, Message, NodeListKind, OptType, VoteReply};
 
@@ -81,9 +81,9 @@ fn expired_vote_is_not_called_denied() {
     reconnect(&mut bench);
     bench.wait_with_server(10_000);
     assert_eq!(bench.server().vote(), Vote::Nack);
-    assert_eq!(judge(&bench.report(), None).state, HealthState::Waiting);
+    assert!(bench.report().link.vote_expired);
     bench.receive(vote_info(2, Vote::Nack, RING));
-    assert_eq!(judge(&bench.report(), None).state, HealthState::NotChosen);
+    assert!(!bench.report().link.vote_expired);
 }
 
 #[test]

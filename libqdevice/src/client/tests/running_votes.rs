@@ -5,8 +5,6 @@ use crate::client::tests::harness::{
     Bench, OTHER_RING, RING, cluster_config, config, init_reply, running_votes, vote_info,
 };
 use crate::client::{ClientConfig, ClusterConfig, Corosync, Link, LinkFault, RunningVotes};
-use crate::report::fix::Fix;
-use crate::report::{HealthState, judge};
 use crate::vote::{Strategy, VoteFacts, WaitForAll};
 use crate::wire::{LeaseUpdate, Message, NodeListKind, OptType};
 
@@ -24,11 +22,12 @@ fn reloaded_wait_for_all_keeps_no_vote() {
 fn reloaded_wait_for_all_names_the_restart() {
     let mut bench = Bench::voting();
     bench.start_with(WaitForAll::No);
-    assert_eq!(judge(&bench.report(), None).state, HealthState::Healthy);
+    assert!(bench.report().awaits_corosync_restart.is_empty());
     bench.config_mut().wait_for_all = WaitForAll::Yes;
-    let health = judge(&bench.report(), None);
-    assert_eq!(health.state, HealthState::RestartCorosync);
-    assert_eq!(health.finding.remedy, Some(Fix::restart_cluster([])));
+    assert_eq!(
+        bench.report().awaits_corosync_restart,
+        ["quorum.wait_for_all"]
+    );
 }
 
 #[test]
@@ -80,9 +79,7 @@ fn no_vote_while_absent_nodes_could_be_quorate() {
     assert_eq!(bench.cast(), [(OTHER_RING, false)]);
     let report = bench.report();
     assert_eq!(report.cast.vote, Vote::Nack);
-    let health = judge(&report, None);
-    assert_eq!(health.state, HealthState::UnsafeVotes);
-    assert!(health.to_string().contains("expected_votes to 4"));
+    assert_eq!(report.needed_expected_votes, Some(4));
     assert_eq!(alone_of_three(Some(4)).cast(), [(OTHER_RING, true)]);
 }
 

@@ -9,17 +9,17 @@ use super::*;
 use crate::site::{Conf, Corosync, Daemon, Fencing, Pacemaker, Process, Sbd, SbdFiles, Site};
 use libqdevice::base::{NodeId, NodeState};
 use libqdevice::client::QdeviceSettings;
-use libqdevice::report::checks::text;
-use libqdevice::report::fix::{Place, Step, by_hand};
 use libqdevice::report::{ConnectionState, Heading, Moment, QuorumView};
+use qdevice_cli::service::Start;
+use qdevice_health::checks::text;
+use qdevice_health::fix::{Place, Step, by_hand};
+use qdevice_system::answer::Failed;
 use serde_json::{from_value, json};
 use std::collections::BTreeMap;
 use std::fs;
 use std::io::ErrorKind;
 use std::net::TcpListener;
 use test_support::refusing::RefusingPort;
-use tool_common::answer::Failed;
-use tool_common::service::Start;
 
 /// Returns the situation of a site on a machine that starts corosync at boot, before any test
 /// connection.

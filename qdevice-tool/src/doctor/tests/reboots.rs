@@ -3,7 +3,7 @@
 use super::*;
 use crate::site::{PacemakerSettings, QuorumPolicy, Unknown, Watchdog};
 use libqdevice::report::HeuristicsMode;
-use libqdevice::report::fix::by_hand;
+use qdevice_health::fix::by_hand;
 
 fn healthy() -> Situation {
     Node::new(&conf()).running(|_, _| {})

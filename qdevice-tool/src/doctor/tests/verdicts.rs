@@ -3,7 +3,7 @@
 use super::*;
 use crate::site::{PacemakerSettings, QuorumPolicy};
 use libqdevice::report::HeuristicsMode;
-use libqdevice::report::fix::by_hand;
+use qdevice_health::fix::by_hand;
 
 #[test]
 fn verdict_includes_reboot_and_reset() {

@@ -3,7 +3,8 @@
 
 use crate::setup::wish::Join;
 use crate::site::Node;
-use libqdevice::corosync_conf::{CorosyncConf, EXCLUDED_UNTIL_RESTART};
+use qdevice_health::remedy::EXCLUDED_UNTIL_RESTART;
+use qdevice_system::corosync_conf::CorosyncConf;
 
 /// Whether corosync does not run here, or only as the cluster of a new machine.
 fn is_outside_cluster(node: Node<'_>) -> bool {

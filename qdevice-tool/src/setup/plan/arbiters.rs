@@ -8,8 +8,8 @@ use crate::setup::wish::{Address, Answer, Answers, SetArbiters};
 use crate::site::{ConfFile, Node, Site, is_of_family};
 use anyhow::{Result, bail};
 use libqdevice::client::ClientConfig;
-use libqdevice::report::fix::{self, Place};
-use tool_common::problem::Problem;
+use qdevice_health::fix::{self, Place};
+use qdevice_system::problem::Problem;
 
 pub(super) fn plan(site: &Site, wish: &SetArbiters, answers: &Answers) -> Result<Plan> {
     let node = with_device(site)?;

@@ -7,10 +7,10 @@ use crate::setup::step::{Plan, Step, Stored};
 use crate::setup::wish::Answers;
 use crate::site::Node;
 use anyhow::{Result, bail};
-use corosync_net_certutil::Enrolment;
 use libqdevice::client::ClientConfig;
 use libqdevice::report::{AwaitedFor, DeviceReport};
-use tool_common::problem::Problem;
+use qdevice_pki::Enrolment;
+use qdevice_system::problem::Problem;
 
 impl Plan {
     /// Lets the daemon wait with its first vote, unless it has worked with this device before.

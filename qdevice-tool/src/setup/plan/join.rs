@@ -15,12 +15,13 @@ use crate::setup::wish::{Address, Answer, Answers, Enrolled, Join};
 use crate::site::{ConfFile, MASKED_FIX, Node, Site, TWO_NODE, VOTE_SECTIONS, arbiters_of};
 use crate::wait_for_all;
 use anyhow::{Result, bail};
-use corosync_net_certutil::Enrolment;
 use libqdevice::base::{Algorithm, TlsSupport};
-use libqdevice::corosync_conf::{self, CorosyncConf, Remedy};
-use libqdevice::report::fix::{self, Fix, Place, by_hand};
 use libqdevice::report::{BackingServer, DeviceReport};
-use tool_common::problem::Problem;
+use qdevice_health::fix::{self, Fix, Place, by_hand};
+use qdevice_health::remedy::Remedy;
+use qdevice_pki::Enrolment;
+use qdevice_system::corosync_conf::{self, CorosyncConf};
+use qdevice_system::problem::Problem;
 
 pub(super) fn plan(site: &Site, wish: &Join, answers: &Answers) -> Result<Plan> {
     let Some(node) = site.node()?.filter(|node| node.conf.is_cluster()) else {

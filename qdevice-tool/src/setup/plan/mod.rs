@@ -27,12 +27,12 @@ use crate::site::{
 };
 use crate::timeouts;
 use anyhow::{Result, bail};
-use corosync_net_certutil::Enrolment;
 use libqdevice::client::{ClientConfig, server_names};
-use libqdevice::corosync_conf::CorosyncConf;
-use libqdevice::report::fix::{self, Fix, Place, by_hand};
-use tool_common::problem::Problem;
-use tool_common::service::Start;
+use qdevice_cli::service::Start;
+use qdevice_health::fix::{self, Fix, Place, by_hand};
+use qdevice_pki::Enrolment;
+use qdevice_system::corosync_conf::CorosyncConf;
+use qdevice_system::problem::Problem;
 
 pub(super) fn plan(site: &Site, wish: &Wish, answers: &Answers) -> Result<Plan> {
     check_file_exists(site)?;

@@ -11,9 +11,9 @@ use crate::site::{
 use anyhow::Result;
 use libqdevice::base::Algorithm;
 use libqdevice::client::QdeviceSettings;
-use libqdevice::corosync_conf::CorosyncConf;
-use libqdevice::report::fix::{self, Fix, by_hand};
-use tool_common::service::Start;
+use qdevice_cli::service::Start;
+use qdevice_health::fix::{self, Fix, by_hand};
+use qdevice_system::corosync_conf::CorosyncConf;
 
 pub(super) fn plan(site: &Site) -> Result<Plan> {
     let mut plan = Plan::new(Goal::Removed);

@@ -9,10 +9,10 @@ use crate::setup::step::{Plan, Step};
 use crate::setup::wish::{Address, Answers};
 use crate::site::{Node, arbiters_of};
 use anyhow::Result;
-use corosync_net_certutil::Enrolment;
 use libqdevice::client::ClientConfig;
-use libqdevice::corosync_conf::CorosyncConf;
-use libqdevice::report::fix::{self, Fix, by_hand};
+use qdevice_health::fix::{self, Fix, by_hand};
+use qdevice_pki::Enrolment;
+use qdevice_system::corosync_conf::CorosyncConf;
 
 /// Returns each list of arbiters that an absent node may count. The first one counts on this node.
 pub(in crate::setup) fn earlier_lists(node: Node<'_>) -> Vec<Vec<Address>> {

@@ -5,10 +5,10 @@ use super::on_node;
 use crate::setup::wish::Answers;
 use crate::site::{Node, Process};
 use anyhow::{Result, bail};
-use corosync_net_certutil::Terms;
 use libqdevice::base::Algorithm;
 use libqdevice::client::ClientConfig;
-use tool_common::problem::Problem;
+use qdevice_pki::Terms;
+use qdevice_system::problem::Problem;
 
 /// Fails if a copy of this cluster uses the arbiter. A node would take the place of one of the
 /// other cluster at the next reconnect.

@@ -9,12 +9,14 @@ use crate::setup::step::{Edit, Plan};
 use crate::setup::wish::{Answers, Join};
 use crate::site::{Node, arbiters_of};
 use anyhow::Result;
-use corosync_net_certutil::Terms;
 use libqdevice::base::TlsSupport;
 use libqdevice::client::ClientConfig;
-use libqdevice::corosync_conf::{CorosyncConf, Remedy};
-use libqdevice::report::fix::{self, Fix, Place, by_hand};
-use libqdevice::report::{BackingServer, FailureCause, RENAME_CLUSTER};
+use libqdevice::report::{BackingServer, FailureCause};
+use qdevice_health::fix::{self, Fix, Place, by_hand};
+use qdevice_health::judgement::RENAME_CLUSTER;
+use qdevice_health::remedy::Remedy;
+use qdevice_pki::Terms;
+use qdevice_system::corosync_conf::CorosyncConf;
 
 impl Node<'_> {
     /// Whether corosync.conf sets `tls: off`, or the daemon has started with that setting.

@@ -12,10 +12,11 @@ use crate::setup::step::Step;
 use crate::setup::wish::{Address, Join, Wish};
 use crate::site::Process;
 use libqdevice::base::{Algorithm, NodeId, NodeState, SplitMix64, Vote};
-use libqdevice::corosync_conf::{CorosyncConf, Remedy};
-use libqdevice::report::checks::{Finding, Severity};
-use libqdevice::report::fix::{self, Place};
-use libqdevice::report::{Code, ConfiguredNode, QuorumView};
+use libqdevice::report::{Code, ConfiguredNode, QuorumView, Severity};
+use qdevice_health::checks::Finding;
+use qdevice_health::fix::{self, Place};
+use qdevice_health::remedy::Remedy;
+use qdevice_system::corosync_conf::CorosyncConf;
 use std::collections::BTreeSet;
 
 const ARBITER: &str = "a";

@@ -1,7 +1,7 @@
 //! Finds what is wrong with a world, without the judge.
 
 use super::world::{Machine, World};
-use libqdevice::corosync_conf::CorosyncConf;
+use qdevice_system::corosync_conf::CorosyncConf;
 use std::collections::BTreeSet;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

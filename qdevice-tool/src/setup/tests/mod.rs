@@ -13,7 +13,7 @@ use super::plan::plan;
 use super::step::{Goal, Step};
 use super::wish::{Address, Join, Wish};
 use libqdevice::base::Algorithm;
-use libqdevice::corosync_conf::CorosyncConf;
+use qdevice_system::corosync_conf::CorosyncConf;
 use world::{Machine, SbdModel, World};
 
 /// Returns the seeds of random trials: the first `usual` ones, or 100 from `PLANNER_FROM` on.

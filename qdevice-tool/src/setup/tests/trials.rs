@@ -10,7 +10,8 @@ use crate::setup::step::{Edit, Edits, Step};
 use crate::setup::wish::{Join, SetArbiters, Wish};
 use crate::site::{TWO_NODE, arbiters_of};
 use libqdevice::base::{Algorithm, SplitMix64};
-use libqdevice::corosync_conf::{CorosyncConf, Remedy};
+use qdevice_health::remedy::Remedy;
+use qdevice_system::corosync_conf::CorosyncConf;
 
 #[derive(Debug)]
 pub(super) struct Dice(pub(super) SplitMix64);

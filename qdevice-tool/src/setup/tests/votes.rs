@@ -5,7 +5,7 @@
 
 use crate::site::TWO_NODE;
 use libqdevice::base::{Algorithm, RingId};
-use libqdevice::corosync_conf::CorosyncConf;
+use qdevice_system::corosync_conf::CorosyncConf;
 use std::cell::RefCell;
 use votequorum::{Conf, Device, Info, Votequorum, ring};
 

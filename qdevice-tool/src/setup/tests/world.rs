@@ -10,13 +10,13 @@ use crate::setup::wish::{Address, Answer, Answers, Wish};
 use crate::site::{
     Conf, Corosync, Daemon, Fencing, Process, Sbd, Site, TWO_NODE, Watchdog, arbiters_of,
 };
-use corosync_net_certutil::Enrolment;
 use libqdevice::base::{NodeId, NodeState, TieBreaker, TlsSupport};
 use libqdevice::client::QdeviceSettings;
-use libqdevice::corosync_conf::CorosyncConf;
 use libqdevice::report::{AwaitedFor, AwaitedNode, BackingServer, ConnectionState, QuorumView};
+use qdevice_cli::service::Start;
+use qdevice_pki::Enrolment;
+use qdevice_system::corosync_conf::CorosyncConf;
 use std::collections::BTreeMap;
-use tool_common::service::Start;
 
 /// Arbiters by name, each with its CA. All others are unreachable.
 pub(super) type Arbiters = BTreeMap<&'static str, u8>;

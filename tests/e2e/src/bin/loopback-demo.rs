@@ -11,7 +11,7 @@ use corosync_qdevice_tool::Votequorum;
 use e2e::report::ReportKind;
 use e2e::stage::{LEFT, Programs, RIGHT, TOGETHER, TestEvent, Testbed, VoteState};
 use libqdevice::base::{Millis, RingId, Time};
-use libqdevice::io::clock;
+use qdevice_system::clock;
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::sync::mpsc::Sender;

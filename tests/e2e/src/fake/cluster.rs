@@ -1,8 +1,8 @@
 //! Connects one daemon to the model of votequorum.
 
 use crate::report::ReportKind;
-use corosync_qdevice::corosync::{CsError, Event, Poll};
 use libqdevice::base::{NodeId, NodeInfo, NodeList, NodeState, Quorate, RingId};
+use qdevice_corosync::{CsError, Event, Poll};
 use std::collections::BTreeMap;
 use votequorum::{Conf, Notification, Refusal, Votequorum, ring};
 

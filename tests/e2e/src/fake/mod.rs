@@ -7,13 +7,13 @@ pub use order::ClusterEvent;
 
 use crate::report::{Report, ReportKind};
 use cluster::{Cluster, Outcome};
-use corosync_qdevice::corosync::{
-    Corosync, CsError, Devices, Event, FollowFault, LeaveFault, MasterWins, Poll, RegisterFault,
-    Registration, Service,
-};
 use libqdevice::base::NodeId;
 use libqdevice::client::{CmapSnapshot, CmapValue};
 use libqdevice::vote::{NodeVotes, VoteFacts};
+use qdevice_corosync::{
+    Corosync, CsError, Devices, Event, FollowFault, LeaveFault, MasterWins, Poll, RegisterFault,
+    Registration, Service,
+};
 use rustix::time::{ClockId, clock_gettime};
 use std::collections::{BTreeMap, VecDeque};
 use std::io::Write;

@@ -1,6 +1,6 @@
 use crate::report::ring;
-use corosync_qdevice::corosync::Service;
 use libqdevice::base::RingId;
+use qdevice_corosync::Service;
 use std::str::FromStr;
 
 /// Cluster event, read from a line of stdin.

@@ -90,7 +90,7 @@ impl Described {
         let files = [
             format!("dist/dbus/{QNETD}.xml"),
             format!("dist/dbus/{QDEVICE}.xml"),
-            "libqdevice/src/notify/bus/standard.xml".to_owned(),
+            "crates/system/src/notify/bus/standard.xml".to_owned(),
         ];
         let xml = files
             .map(|file| fs::read_to_string(top(&file)).unwrap())

@@ -1,7 +1,7 @@
 //! Headless Chromium, controlled through a pipe. [Chrome `DevTools` Protocol]
 
 use libqdevice::base::Time;
-use libqdevice::io::clock;
+use qdevice_system::clock;
 use serde_json::{Value, json};
 use std::fs::File;
 use std::io::{BufRead as _, BufReader, Write as _};

@@ -1,9 +1,9 @@
 //! Simulated clusters: connections to the arbiter that behave like nodes, without corosync.
 
 use libqdevice::base::{Millis, NodeId, NodeList, NodeName, Quorate, RingId, TlsSupport};
-use libqdevice::io::framed::{Framed, LinkError, Reading};
-use libqdevice::tls::{Connector, Transport};
 use libqdevice::wire::{Init, Message, NodeListKind, NodeListReport, Plain, PreInit};
+use qdevice_pki::tls::{Connector, Transport};
+use qdevice_system::framed::{Framed, LinkError, Reading};
 use std::collections::BTreeMap;
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};

@@ -14,11 +14,11 @@ use crate::{QDEVICE, QNETD, testbed};
 use e2e::authority::create_database;
 use e2e::stage::Testbed;
 use libqdevice::base::RingId;
-use libqdevice::certs::{
+use qdevice_pki::certs::{
     Authority, CertifiedName, Credential, Key, KeyKind, Request, SERVER_NAME, generate_key,
 };
-use libqdevice::io::clock::wall_now;
-use libqdevice::tls::Connector;
+use qdevice_pki::tls::Connector;
+use qdevice_system::clock::wall_now;
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -55,7 +55,7 @@ impl Certificates {
         let root = self.0.certificate().to_owned();
         Connector::new(
             Some(&own),
-            &libqdevice::certs::Anchors::of(&root),
+            &qdevice_pki::certs::Anchors::of(&root),
             SERVER_NAME,
         )
         .unwrap()

@@ -1,12 +1,12 @@
 //! Leads clusters into trouble. Checks that all outputs of a node name the same cause and fix, and
 //! that the fix works.
 
-use super::monitoring::check;
+use super::nagios::check;
 use super::{ALL, json, tool};
 use e2e::authority::{TLS, new_authority};
 use e2e::stage::{Programs, Signal, Testbed, upstream_arbiter};
 use libqdevice::base::Millis;
-use libqdevice::io::clock;
+use qdevice_system::clock;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::fs;

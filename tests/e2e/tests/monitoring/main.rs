@@ -5,7 +5,7 @@
 mod health;
 mod json;
 mod metrics;
-mod monitoring;
+mod nagios;
 mod watch;
 
 use e2e::stage::{Programs, Testbed};

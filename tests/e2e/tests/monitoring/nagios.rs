@@ -106,7 +106,7 @@ fn name_of_plugin_chooses_the_daemon() {
         return;
     }
     let dir = tempfile::tempdir().unwrap();
-    let script = include_str!("../../../../examples/monitoring/check_corosync_qdevice");
+    let script = include_str!("../../../../dist/check_corosync_qdevice");
     for service in ["corosync_qnetd", "corosync_qdevice"] {
         let plugin = dir.path().join(format!("check_{service}"));
         fs::write(&plugin, script).unwrap();

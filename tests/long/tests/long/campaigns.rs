@@ -45,13 +45,13 @@ const SOURCE: &[(&str, &str)] = &[
     // All four pairings on databases that NSS's certutil has created.
     (
         "certificates",
-        "cargo xtask test --test programs -- --ignored all_databases_of_certutil",
+        "cargo xtask test --test certificates -- --ignored all_databases_of_certutil",
     ),
     // The limits on the time of a vote only hold on an idle machine, so CI runs this test without
     // them.
     (
         "joining-nodes",
-        "BENCHMARK=1 cargo xtask test --test programs joining_nodes_do_not_delay_votes",
+        "BENCHMARK=1 cargo xtask test --test certificates joining_nodes_do_not_delay_votes",
     ),
     // The Cockpit pages in all their states and with many clusters, and votes while D-Bus clients
     // do not read.
@@ -120,7 +120,7 @@ const SEARCH: &[(&str, &str)] = &[
     ("differential", r#"COROSYNC_QNETD="$PROGRAMS/corosync-qnetd" "$BUILT/differential" --algorithm all --seeds $SEED..$(($SEED + 200))"#),
     // Certificate programs that are killed at random moments. A failure depends on timing, so it
     // has no seed.
-    ("kills", "CERTUTIL_KILLS=5 cargo xtask test --test programs killed"),
+    ("kills", "CERTUTIL_KILLS=5 cargo xtask test --test certificates killed"),
     // Steps after which real corosync differs from our model of votequorum.
     ("votequorum", r#""$BUILT/real-cluster" votequorum --seed $SEED --sequences 100 --keep "$TEST_LOGS""#),
     // Worlds that end differently on real corosync than in the simulator.

@@ -6,10 +6,10 @@ use crate::host::Host;
 use crate::interrupt;
 use crate::process::{self, SHORT_TIMEOUT};
 use anyhow::{Context as _, Result, ensure};
-use corosync_qdevice::corosync::Event;
-use corosync_qdevice::corosync::ffi::{Cmap, Votequorum};
 use libqdevice::base::{NodeId, NodeState, Quorate, RingId};
 use libqdevice::client::CmapValue;
+use qdevice_corosync::Event;
+use qdevice_corosync::ffi::{Cmap, Votequorum};
 use std::collections::BTreeMap;
 use std::ffi::CStr;
 use std::io::{BufRead as _, BufReader, Write as _};
@@ -134,7 +134,7 @@ impl Session {
             Call::PollOldRing => votequorum.poll(NAME, 1, RingId::default()),
             Call::MasterWins(is_on) => votequorum.master_wins(NAME, is_on.into()),
         };
-        self.refusal = result.err().map(corosync_qdevice::corosync::CsError::name);
+        self.refusal = result.err().map(qdevice_corosync::CsError::name);
     }
 
     fn dispatch(&mut self) -> Result<()> {
@@ -194,7 +194,7 @@ impl Session {
     }
 }
 
-const fn numbers(info: &corosync_qdevice::corosync::ffi::Info) -> Info {
+const fn numbers(info: &qdevice_corosync::ffi::Info) -> Info {
     Info {
         node_votes: info.node_votes,
         expected_votes: info.expected_votes,

@@ -3,19 +3,19 @@
 use super::claim::{Allowance, Channel, Claim, Setting, Speaker, bad, seen};
 use super::daemons::{ArbiterDaemon, NodeDaemon, quorum_view};
 use super::missed::{Announced, QUIET, missed};
-use super::phrases;
 use super::sentence::{Named, Text};
 use super::tap::{News, Tap};
 use super::truth::{History, Machine, Truth};
-use super::verdict;
+use super::{phrases, verdict};
 use crate::flaw::Flaw;
 use crate::plan::Plan;
 use crate::world::World;
 use libqdevice::base::NodeId;
-use libqdevice::events::Event;
-use libqdevice::report::{
-    ClusterDiagnosis, Condition, HealthLevel, HealthState, Prediction, cluster_condition, judge,
-    node_condition,
+use libqdevice::report::{HealthLevel, HealthState};
+use qdevice_health::events::Event;
+use qdevice_health::forecast::Prediction;
+use qdevice_health::judgement::{
+    ClusterDiagnosis, Condition, cluster_condition, judge, node_condition,
 };
 use std::collections::{BTreeMap, BTreeSet};
 

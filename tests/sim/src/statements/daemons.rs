@@ -4,11 +4,13 @@ use super::tap::News;
 use crate::world::World;
 use libqdevice::base::{ClusterName, NodeId, NodeNames, NodeState, Time};
 use libqdevice::client::device_report;
-use libqdevice::events::{ClusterHealth, DeviceEventBuilder, Event, RejectionLimit, server_events};
 use libqdevice::report::{
     ClusterReport, DeviceReport, Heading, HealthLevel, Moment, QuorumView, VoterReport,
 };
 use libqdevice::server::{Notice, Server};
+use qdevice_health::events::{
+    ClusterHealth, DeviceEventBuilder, Event, RejectionLimit, server_events,
+};
 use std::collections::BTreeSet;
 
 const CLUSTER: &str = "sim";
@@ -100,7 +102,7 @@ impl NodeDaemon {
         let mut events = Vec::new();
         self.builder.health(now, &report, &mut events);
         let health = self.builder.node_health();
-        report.unstable = health.unstable().cloned();
+        report.unstable = health.unstable().cloned().map(Into::into);
         report.shut_down = health.shut_down().to_vec();
         Some((report, events))
     }

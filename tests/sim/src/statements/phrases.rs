@@ -9,7 +9,8 @@ use super::claim::{
 use super::exclusions::{self, is_refused, refuses_client};
 use super::truth::Daemon;
 use libqdevice::base::NodeId;
-use libqdevice::report::{HealthLevel, HealthState, Problem};
+use libqdevice::report::{HealthLevel, HealthState};
+use qdevice_health::Problem;
 
 /// Returns the claims of the rows that have this state, in the table of a node or of an arbiter.
 #[expect(clippy::too_many_lines, reason = "one arm for each state")]

@@ -5,10 +5,9 @@ use crate::plan::{Fault, FaultKind};
 use crate::world::World;
 use libqdevice::base::NodeId;
 use libqdevice::client::RunReport;
-use libqdevice::forecast::{Site, forecast};
-use libqdevice::report::{
-    DeviceReport, Moment, Prediction, QuorumView, SingleFailure, without_stale_votes,
-};
+use libqdevice::report::{DeviceReport, Moment, QuorumView};
+use qdevice_health::forecast::{Prediction, SingleFailure, Site, forecast};
+use qdevice_health::judgement::without_stale_votes;
 
 /// Returns the effect of each single failure, as the tool on a node would predict it.
 pub(super) fn predictions(report: &DeviceReport, view: &QuorumView) -> Vec<Prediction> {

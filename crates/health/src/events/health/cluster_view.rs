@@ -6,15 +6,16 @@ use super::message::{NO_REBOOT, Wording, after_shutdown, in_state};
 use super::peers::{SHUTDOWN, STOPPED_AND_LEFT};
 use super::tracker::Tracker;
 use super::urgency::{Departure, Urgency};
-use crate::base::{ClusterName, NodeId, NodeName, NodeNames, Time};
-use crate::report::Problem::{
+use crate::Problem::{
     self, ArbiterLost, ClientRejected, ClusterLost, ClusterStopped, Fault, NoQuorum, NoVote,
     NodeApart, NodeMissing, NodeStopped,
 };
-use crate::report::{
-    ClusterDiagnosis, ClusterReport, Condition, HealthLevel, NodeReport, REJECTION_FIX, apart_fix,
-    cluster_condition, lost_cluster_fix, stopped_cluster_fix,
+use crate::judgement::{
+    ClusterDiagnosis, Condition, REJECTION_FIX, apart_fix, cluster_condition, lost_cluster_fix,
+    stopped_cluster_fix,
 };
+use libqdevice::base::{ClusterName, NodeId, NodeName, NodeNames, Time};
+use libqdevice::report::{ClusterReport, HealthLevel, NodeReport};
 
 /// A node that has disconnected since the start of the server, and has not returned.
 #[derive(Debug)]

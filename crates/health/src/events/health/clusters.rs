@@ -5,12 +5,11 @@ use super::tracker::{BOOT, StoredProblems};
 use super::troubles::Troubles;
 use super::urgency::{Departure, RECONNECTING};
 use super::watched::Watched;
-use crate::base::{ClusterName, Millis, NodeId, Time};
+use crate::checks::Finding;
 use crate::events::{Event, EventKind};
-use crate::report::checks::Finding;
-use crate::report::{
-    ClusterDiagnosis, ClusterReport, HealthLevel, LostCluster, Moment, UnstableCluster,
-};
+use crate::judgement::ClusterDiagnosis;
+use libqdevice::base::{ClusterName, Millis, NodeId, Time};
+use libqdevice::report::{ClusterReport, HealthLevel, LostCluster, Moment, UnstableCluster};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem::take;
@@ -173,7 +172,7 @@ impl ClusterHealth {
             UnstableCluster {
                 name,
                 name_hex,
-                finding: finding.clone(),
+                finding: finding.clone().into(),
             }
         };
         self.unstable.iter().take(MAX_KNOWN).map(report).collect()

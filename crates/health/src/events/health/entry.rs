@@ -2,8 +2,9 @@
 
 use super::recurrence::{Recurrence, STAY};
 use super::urgency::{SETTLING, Urgency};
-use crate::base::{Millis, Time};
-use crate::report::{HealthLevel, Problem};
+use crate::Problem;
+use libqdevice::base::{Millis, Time};
+use libqdevice::report::HealthLevel;
 use serde::{Deserialize, Serialize};
 
 #[derive(Debug, Clone)]

@@ -1,6 +1,6 @@
 //! The parts from which the sentences of an alarm are built.
 
-use crate::base::{NodeId, NodeNames};
+use libqdevice::base::{NodeId, NodeNames};
 
 /// Joins subjects with "and". A long list is cut, so that it fits into the subject line of a mail.
 pub(super) fn list(subjects: &[String]) -> String {

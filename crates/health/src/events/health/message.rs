@@ -4,11 +4,13 @@ use super::entry::Course;
 use super::grammar::{Predicate, is, keeps, list, opening};
 use super::recurrence::STAY;
 use super::tracker::Announcement;
-use crate::base::{Change, is_unprintable};
+use crate::Problem;
+use crate::checks::Finding;
 use crate::events::{Alarm, Event, EventKind};
-use crate::report::checks::Finding;
-use crate::report::fix::by_hand;
-use crate::report::{Code, Condition, HealthLevel, HealthState, Problem};
+use crate::fix::by_hand;
+use crate::judgement::Condition;
+use libqdevice::base::{Change, is_unprintable};
+use libqdevice::report::{Code, HealthLevel, HealthState};
 
 /// The words of a node or of the server. Each claims only what that host has observed.
 pub(super) trait Wording {

@@ -7,15 +7,14 @@ use super::message::{NO_REBOOT, Wording, after_shutdown, in_state};
 use super::peers::{Peers, STOPPED_AND_LEFT};
 use super::tracker::Tracker;
 use super::urgency::{Departure, SETTLING, Urgency};
-use crate::base::{NodeId, NodeState, ServerLoss, Time, Vote};
-use crate::report::Problem::{
+use crate::Problem::{
     self, ArbiterLost, ClientRejected, ClusterLost, ClusterStopped, Fault, NoQuorum, NoVote,
     NodeApart, NodeMissing, NodeStopped,
 };
-use crate::report::{
-    BROKEN_LINK_FIX, BackingServer, Condition, DeviceReport, Diagnosis, Exclusion, HealthState,
-    apart_fix, node_condition,
-};
+use crate::judgement::ExclusionAdvice as _;
+use crate::judgement::{BROKEN_LINK_FIX, Condition, Diagnosis, apart_fix, node_condition};
+use libqdevice::base::{NodeId, NodeState, ServerLoss, Time, Vote};
+use libqdevice::report::{BackingServer, DeviceReport, Exclusion, HealthState};
 use std::collections::BTreeMap;
 
 /// State of the connection to an arbiter that has admitted this node at some time.

@@ -4,7 +4,7 @@
 //! the group, so the departure of its node stays unknown.
 
 use super::urgency::{Departure, SETTLING};
-use crate::base::{Millis, NodeId, Time};
+use libqdevice::base::{Millis, NodeId, Time};
 use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Debug, Clone, Default)]

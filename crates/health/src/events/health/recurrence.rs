@@ -5,7 +5,7 @@
 //! their mails are limited.
 
 use super::urgency::SETTLING;
-use crate::base::{Millis, Time};
+use libqdevice::base::{Millis, Time};
 
 /// The recent failures of one problem.
 #[derive(Debug, Clone, Copy, Default)]

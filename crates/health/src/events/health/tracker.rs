@@ -6,8 +6,9 @@
 use super::entry::{Course, Entry};
 use super::recurrence::{Recurrence, STAY};
 use super::urgency::{RECONNECTING, Urgency};
-use crate::base::{Change, Millis, Time};
-use crate::report::{HealthLevel, Problem};
+use crate::Problem;
+use libqdevice::base::{Change, Millis, Time};
+use libqdevice::report::HealthLevel;
 use serde::{Deserialize, Serialize};
 use std::mem::take;
 

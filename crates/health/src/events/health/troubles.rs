@@ -1,8 +1,8 @@
 //! The present problems of a daemon, from which its mail is written.
 
 use super::tracker::Tracker;
-use crate::base::ClusterName;
 use crate::events::Event;
+use libqdevice::base::ClusterName;
 use std::fmt;
 
 /// The clusters for which an all-clear would not be true now.

@@ -1,6 +1,6 @@
 //! The evidence that decides how soon a problem is announced.
 
-use crate::base::Millis;
+use libqdevice::base::Millis;
 
 /// How strongly an observation suggests a failure rather than routine work. The later variants are
 /// the stronger ones.

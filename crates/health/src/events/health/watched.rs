@@ -4,12 +4,13 @@ use super::cluster_view::{ClusterView, Contact, Departed, is_hidden};
 use super::message::{event, last_event, unstable_finding};
 use super::tracker::{Announcement, BOOT, StoredProblems, Tracker};
 use super::urgency::{Departure, RECONNECTING};
-use crate::base::{
+use crate::Problem;
+use crate::checks::Finding;
+use crate::events::{Event, EventKind};
+use libqdevice::base::{
     Change, ClusterName, DisconnectReason, Millis, NodeId, Quorate, RejectReason, Time,
 };
-use crate::events::{Event, EventKind};
-use crate::report::checks::Finding;
-use crate::report::{HealthLevel, Problem};
+use libqdevice::report::HealthLevel;
 use std::collections::BTreeSet;
 
 #[derive(Debug)]

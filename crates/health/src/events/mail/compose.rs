@@ -3,8 +3,9 @@
 use super::message::{MINUTE, Message, in_words};
 use super::rate_limit::Wait;
 use super::topic::Topic;
+use crate::Problem;
 use crate::events::health::Course;
-use crate::report::{HealthLevel, Problem};
+use libqdevice::report::HealthLevel;
 use std::collections::BTreeSet;
 
 /// Contents of one mail.

@@ -1,9 +1,10 @@
 //! The texts of an event, as a mail needs them.
 
+use crate::Problem;
 use crate::events::Record;
 use crate::events::health::Course;
-use crate::report::phrases::prefix;
-use crate::report::{HealthLevel, Problem};
+use libqdevice::base::phrases::prefix;
+use libqdevice::report::HealthLevel;
 use serde::{Deserialize, Serialize};
 
 pub(super) const MINUTE: u64 = 60_000;

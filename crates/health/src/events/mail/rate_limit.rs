@@ -6,7 +6,8 @@
 //! an all-clear during an outage.
 
 use super::message::{DAY, HOUR, MINUTE};
-use crate::report::{HealthLevel, Problem};
+use crate::Problem;
+use libqdevice::report::HealthLevel;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 

@@ -2,9 +2,9 @@
 
 use super::message::{DAY, Message, WEEK};
 use super::rate_limit::{Wait, is_within};
-use crate::base::{Millis, Time};
+use crate::Problem;
 use crate::events::health::{Course, Tracker};
-use crate::report::Problem;
+use libqdevice::base::{Millis, Time};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::mem::take;

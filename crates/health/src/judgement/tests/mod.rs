@@ -1,11 +1,11 @@
 //! Cases that running daemons show only for a moment.
-//! `e2e/tests/observed/health.rs` has the others.
+//! `e2e/tests/monitoring/health.rs` has the others.
 
 mod links;
 
 use super::*;
-use crate::report::checks::Severity;
-use crate::report::{Code, FailureCause, HealthState};
+use libqdevice::report::{Code, FailureCause, HealthState, Severity};
+use libqdevice::report::{NoTakeOver, check_take_over};
 use serde_json::{Value, from_value, json};
 
 /// Returns the report of a healthy node n1, with these fields replaced.
@@ -436,7 +436,7 @@ fn stall_of_the_daemon_is_not_a_slow_network() {
 
 #[test]
 fn level_says_whether_something_is_missing() {
-    use crate::report::HealthLevel::{Degraded, Inquorate, Ok};
+    use libqdevice::report::HealthLevel::{Degraded, Inquorate, Ok};
     let three = [("a", "connected"), ("b", "connected"), ("c", "connecting")];
     let three = three.map(|(host, state)| server(host, state, "ack"));
     for (changes, level) in [
@@ -455,4 +455,24 @@ fn level_says_whether_something_is_missing() {
     }
     let alone = node_condition(&report(&json!({"membership": [1]})));
     assert_eq!(alone.text, "n2 is down or cut off");
+}
+
+#[test]
+fn words_what_the_state_machine_reports() {
+    let restart = judge(
+        &report(&json!({"awaits_corosync_restart": ["quorum.wait_for_all"]})),
+        None,
+    );
+    assert_eq!(restart.state, HealthState::RestartCorosync);
+    assert_eq!(
+        restart.finding.remedy,
+        Some(crate::fix::Fix::restart_cluster([]))
+    );
+
+    let mut changes = json!({"cast": cast("nack"), "membership": [1], "needed_expected_votes": 4});
+    expect(&changes, HealthState::UnsafeVotes, "expected_votes to 4");
+    changes = json!({"cast": cast("nack"), "link": link("connected"), "membership": [1]});
+    assert_eq!(judge(&report(&changes), None).state, HealthState::NotChosen);
+    changes["link"]["vote_expired"] = json!(true);
+    assert_eq!(judge(&report(&changes), None).state, HealthState::Waiting);
 }

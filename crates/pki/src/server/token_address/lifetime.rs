@@ -1,8 +1,8 @@
 //! The lifetimes of this machine's addresses, as `ip` reports them.
 
+use qdevice_system::program::output_of;
 use serde::Deserialize;
 use std::net::IpAddr;
-use tool_common::service::output_of;
 
 #[derive(Debug, Deserialize)]
 struct Interface {

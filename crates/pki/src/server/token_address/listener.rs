@@ -1,9 +1,9 @@
 //! The address and port on which corosync-qnetd listens.
 
-use libqdevice::certs::parse_host;
+use crate::certs::parse_host;
+use qdevice_system::daemon_options::DaemonOptions;
 use std::net::IpAddr;
 use std::num::ParseIntError;
-use tool_common::doctor::DaemonOptions;
 
 /// The options `-l`, `-p` and `-4` of the daemon.
 #[derive(Debug, Clone)]

@@ -7,16 +7,16 @@ mod remembered;
 
 pub use listener::Listener;
 
+use crate::certs::CertError;
 use crate::server::joined::JoinedDir;
 use crate::shared::failure::Failure;
 use libqdevice::base::host_text;
-use libqdevice::certs::CertError;
+use qdevice_system::address::is_own_address;
+use qdevice_system::problem::Problem;
+use qdevice_system::supervisor::Supervisor;
 use remembered::Remembered;
 use std::net::IpAddr;
 use std::path::Path;
-use tool_common::address::is_own_address;
-use tool_common::problem::Problem;
-use tool_common::supervisor::Supervisor;
 
 #[derive(Debug)]
 pub(super) struct TokenAddress {

@@ -2,12 +2,12 @@
 
 use super::lifetime::{is_temporary, most_lasting};
 use crate::shared::failure::Failure;
-use libqdevice::io::host_name;
+use qdevice_system::address::{Family, is_remote, source_address};
+use qdevice_system::host_name;
 use std::net::{IpAddr, ToSocketAddrs as _};
 use std::sync::mpsc;
 use std::thread;
 use std::time::Duration;
-use tool_common::address::{Family, is_remote, source_address};
 
 /// Returns the name or address under which other hosts probably reach this one.
 ///

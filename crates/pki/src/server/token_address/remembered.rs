@@ -3,14 +3,14 @@
 //! A backup leaves them out, because another arbiter that starts from it has another address.
 
 use super::listener::is_loopback;
+use crate::certs::CertError;
 use crate::server::joined::JoinedDir;
 use libqdevice::base::parse_stored;
-use libqdevice::certs::CertError;
+use qdevice_system::address::is_own_address;
 use serde::{Deserialize, Serialize};
 use std::fs;
 use std::io::ErrorKind;
 use std::path::Path;
-use tool_common::address::is_own_address;
 
 const FILE: &str = "addresses.json";
 
@@ -87,7 +87,7 @@ mod tests {
 
     #[test]
     fn reads_address_of_a67c8df8() {
-        let files = Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/released/files");
+        let files = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/released/files");
         let remembered = Remembered::read(&files.join("a67c8df8/server")).unwrap();
         let address = ("127.0.0.1".to_owned(), 5403);
         assert_eq!(remembered.of_cluster("new"), Some(address));

@@ -1,6 +1,6 @@
 //! D-Bus object paths.
 
-use crate::base::{ClusterName, NodeId, unhex};
+use libqdevice::base::{ClusterName, NodeId, unhex};
 use std::fmt::Write as _;
 
 /// Returns the path of a cluster below `root`.

@@ -1,6 +1,6 @@
 use super::numbers;
-use crate::base::ClusterName;
-use crate::events::{EventKind, Record, Source};
+use libqdevice::base::ClusterName;
+use qdevice_health::events::{EventKind, Record, Source};
 use std::collections::BTreeMap;
 use zbus::zvariant::{Structure, StructureBuilder, Value};
 

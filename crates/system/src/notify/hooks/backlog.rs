@@ -1,7 +1,7 @@
 //! The events that a hook has asked to get again, and when the next attempt is due.
 
-use crate::base::{Millis, Time};
-use crate::events::Record;
+use libqdevice::base::{Millis, Time};
+use qdevice_health::events::Record;
 use std::collections::VecDeque;
 use std::mem::discriminant;
 use std::sync::Arc;
@@ -63,7 +63,7 @@ const CAPACITY: usize = 1024;
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::events::{EventKind, Source};
+    use qdevice_health::events::{EventKind, Source};
 
     fn deferred_at_zero(count: u64) -> Backlog {
         let mut backlog = Backlog::default();

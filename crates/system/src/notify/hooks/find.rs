@@ -1,4 +1,4 @@
-use crate::base::shell_word;
+use libqdevice::base::shell_word;
 use std::fmt;
 use std::fs::{self, File, Metadata};
 use std::io::{self, Read as _};

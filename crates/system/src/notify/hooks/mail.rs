@@ -2,8 +2,8 @@
 
 use super::run::{Input, Mode, Outcome, Runner};
 use super::{find, results};
-use crate::events::Delivery;
-use crate::report::HooksReport;
+use libqdevice::report::HooksReport;
+use qdevice_health::events::Delivery;
 use std::path::PathBuf;
 use tokio::sync::{mpsc, oneshot, watch};
 

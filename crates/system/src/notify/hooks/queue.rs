@@ -3,17 +3,17 @@
 use super::backlog::Backlog;
 use super::run::{Input, Mode, Outcome, Runner};
 use super::{find, results};
-use crate::base::{Facts, Level};
-use crate::events::Record;
-use crate::io::clock;
-use crate::io::log::{counted, tell_of};
+use crate::clock;
+use crate::log::{counted, tell_of};
 use crate::notify::Feed;
-use crate::report::HooksReport;
+use libqdevice::base::{Facts, Level};
+use libqdevice::report::HooksReport;
+use qdevice_health::events::Record;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::broadcast::{self, error::RecvError};
-use tokio::sync::{Mutex, watch};
+use tokio::sync::broadcast::error::RecvError;
+use tokio::sync::{Mutex, broadcast, watch};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep_until};
 

@@ -1,5 +1,5 @@
-use crate::events::EventKind;
-use crate::report::{HookReport, HookRun, HooksReport};
+use libqdevice::report::{HookReport, HookRun, HooksReport};
+use qdevice_health::events::EventKind;
 use std::path::PathBuf;
 
 /// Forgets the hooks that no longer run.

@@ -1,9 +1,9 @@
-use crate::base::{Facts, Level};
-use crate::events::{Mail, Record, Source};
-use crate::io::clock;
-use crate::io::log::{counted, tell_of};
-use crate::io::watched::WatchedChild;
-use crate::report::HookRun;
+use crate::clock;
+use crate::log::{counted, tell_of};
+use crate::watched::WatchedChild;
+use libqdevice::base::{Facts, Level};
+use libqdevice::report::HookRun;
+use qdevice_health::events::{Mail, Record, Source};
 use rustix::process::Signal;
 use std::io;
 use std::os::unix::process::CommandExt as _;

@@ -1,10 +1,10 @@
 //! Runs real programs in temporary directories.
 
 use super::*;
-use crate::base::{Change, Millis, NodeId, RingId};
-use crate::events::{Event, EventKind, Source};
-use crate::io::clock;
+use crate::clock;
 use crate::notify::Feed;
+use libqdevice::base::{Change, Millis, NodeId, RingId};
+use qdevice_health::events::{Event, EventKind, Source};
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt as _;
 

@@ -2,6 +2,7 @@
 //! qdevice-ipc-cmd.c, qdevice-net-ipc-cmd.c]
 
 use super::report::{current_vote, typical_server};
+use crate::base::phrases::with_port;
 use crate::base::{
     Algorithm, KeepActivePartition, NodeState, Protection, Quorate, TieBreaker, Time, Verbosity,
     Vote,
@@ -10,7 +11,6 @@ use crate::client::config::AddressFamily;
 use crate::client::diagnostics::observer::View;
 use crate::client::link::ServerLink;
 use crate::client::node::Node;
-use crate::report::phrases::with_port;
 use crate::report::{ConnectionState, HeuristicsMode};
 use std::fmt::{self, Write};
 

@@ -7,8 +7,8 @@ use crate::setup::tests::{cluster, join};
 use crate::setup::wait::check_no_namesake;
 use crate::setup::wish::{Host, Join, Wish};
 use libqdevice::base::Algorithm;
-use libqdevice::corosync_conf::Remedy;
 use libqdevice::report::{ConnectionState, FailureCause, LinkFailure};
+use qdevice_health::remedy::Remedy;
 
 /// The checks compare with the arbiters that corosync has loaded.
 #[test]

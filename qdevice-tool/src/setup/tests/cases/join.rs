@@ -9,8 +9,9 @@ use crate::setup::wait::{State, state_of_daemon};
 use crate::setup::wish::{Address, Answer, Join, Wish};
 use crate::site::{Process, TWO_NODE};
 use libqdevice::base::{Algorithm, NodeId, Vote};
-use libqdevice::corosync_conf::{CorosyncConf, Remedy};
 use libqdevice::report::{AwaitedFor, AwaitedNode};
+use qdevice_health::remedy::Remedy;
+use qdevice_system::corosync_conf::CorosyncConf;
 
 /// Returns three nodes without quorum: the first has joined with lms, and the third is down.
 fn half_joined() -> World {

@@ -6,7 +6,8 @@ use crate::setup::tests::conf;
 use crate::setup::tests::world::World;
 use crate::site::{Sbd, Site, Watchdog};
 use libqdevice::base::Algorithm;
-use libqdevice::corosync_conf::{CorosyncConf, Remedy};
+use qdevice_health::remedy::Remedy;
+use qdevice_system::corosync_conf::CorosyncConf;
 
 #[test]
 fn start_of_corosync_checks_sbd() {

@@ -8,7 +8,8 @@ use crate::setup::tests::{cluster, conf, join, run};
 use crate::setup::wish::{Answers, Wish};
 use crate::site::TWO_NODE;
 use libqdevice::base::Algorithm;
-use libqdevice::corosync_conf::{CorosyncConf, Remedy};
+use qdevice_health::remedy::Remedy;
+use qdevice_system::corosync_conf::CorosyncConf;
 
 #[test]
 fn unfinished_join_gives_two_node_back() {

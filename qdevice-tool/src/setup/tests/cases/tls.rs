@@ -8,8 +8,8 @@ use crate::setup::tests::world::World;
 use crate::setup::wish::{Join, Wish};
 use crate::site::{ConfFile, Process, Site};
 use libqdevice::base::{Algorithm, NodeId, TlsSupport};
-use libqdevice::corosync_conf::Remedy;
 use libqdevice::report::{ConnectionState, DeviceReport, FailureCause, LinkFailure, Moment};
+use qdevice_health::remedy::Remedy;
 
 const TLS: &str = "quorum.device.net.tls";
 

@@ -13,7 +13,7 @@ use crate::scenario::steps::doctor::wait_until_both_are_apart;
 use crate::scenario::{Outcome, Scenario, Stage, only_ours, total_overlap};
 use crate::votes::Present;
 use anyhow::Result;
-use libqdevice::certs::KeyKind;
+use qdevice_pki::certs::KeyKind;
 use std::time::Duration;
 
 pub(super) fn scenarios() -> Vec<Scenario> {

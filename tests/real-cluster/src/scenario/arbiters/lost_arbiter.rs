@@ -11,7 +11,7 @@ use crate::scenario::steps::partitions::{wait_for_all_nodes, wait_for_service, w
 use crate::scenario::steps::timing::{pause_randomly, time_without_quorum};
 use crate::scenario::{Outcome, Scenario, Stage, total_overlap};
 use anyhow::{Result, ensure};
-use libqdevice::certs::KeyKind;
+use qdevice_pki::certs::KeyKind;
 use std::time::Duration;
 
 pub(super) fn scenarios() -> Vec<Scenario> {

@@ -10,7 +10,8 @@ use crate::scenario::steps::partitions::wait_for_service;
 use crate::scenario::{Outcome, Scenario, Stage, only_ours};
 use anyhow::{Context as _, Result, ensure};
 use libqdevice::base::Algorithm;
-use libqdevice::corosync_conf::{CorosyncConf, Remedy};
+use qdevice_health::remedy::Remedy;
+use qdevice_system::corosync_conf::CorosyncConf;
 
 pub(super) fn scenarios() -> Vec<Scenario> {
     let weights = "lms, nodes with 2 and 3 votes, the device with this many: after the doctor's advice the nodes boot apart";

@@ -9,9 +9,9 @@ use crate::scenario::steps::doctor::{DOCTOR, examine, finds, wait_for_finding};
 use crate::scenario::{Outcome, Scenario, Stage, only_ours};
 use crate::{interrupt, reports};
 use anyhow::{Context as _, Result, ensure};
-use libqdevice::certs::{Credential, KeyKind};
-use libqdevice::report::Code;
-use libqdevice::report::checks::{Finding, Severity};
+use libqdevice::report::{Code, Severity};
+use qdevice_health::checks::Finding;
+use qdevice_pki::certs::{Credential, KeyKind};
 use std::fs;
 use std::time::Duration;
 

@@ -18,7 +18,7 @@ use crate::scenario::steps::timing::millis;
 use crate::scenario::{Outcome, Scenario, Stage};
 use anyhow::{Context as _, Result};
 use libqdevice::base::{Algorithm, SplitMix64};
-use libqdevice::certs::KeyKind;
+use qdevice_pki::certs::KeyKind;
 use std::collections::BTreeSet;
 use std::fmt;
 use std::time::Duration;

@@ -7,7 +7,7 @@ use crate::keys::CertificateSource;
 use crate::program::Side;
 use crate::{interrupt, reports};
 use anyhow::Result;
-use libqdevice::certs::KeyKind;
+use qdevice_pki::certs::KeyKind;
 use std::time::Duration;
 
 /// Time in which the vote must count when all nodes are together and reach their arbiter.

@@ -6,8 +6,8 @@
 use super::mailbox::records;
 use super::sight::{ARBITER, N1, N2, RING};
 use super::world::World;
-use crate::base::SplitMix64;
 use crate::events::Delivery;
+use libqdevice::base::SplitMix64;
 
 /// Sets of links that fail together: each single link, and the port of each host.
 const LINKS: [&[usize]; 6] = [&[N1], &[N2], &[RING], &[N1, RING], &[N2, RING], &[N1, N2]];

@@ -3,9 +3,9 @@
 use super::mailbox::{Mailbox, no_troubles, records};
 use super::sight::{ARBITER, N1, N2, RING};
 use super::world::{APPEARED, HEALTHY_CLUSTER, World, node_report, of_cluster, troubles};
-use crate::base::{ClusterName, NodeId, NodeName, Time};
 use crate::events::{ClusterHealth, Delivery, Event, EventKind, NodeHealth, Source};
-use crate::report::{ConfiguredNode, ConnectionState};
+use libqdevice::base::{ClusterName, NodeId, NodeName, Time};
+use libqdevice::report::{ConfiguredNode, ConnectionState};
 use serde_json::{Value, json};
 
 const NONE: [&str; 3] = [""; 3];

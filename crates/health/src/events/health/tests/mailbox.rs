@@ -1,10 +1,10 @@
 //! The outbox of a host, its mail server, and the mails that have arrived.
 
-use crate::base::Time;
 use crate::events::{
     Delivery, Errand, Event, EventKind, Mail, Outbox, Record, Source, StoredAlarms, Troubles,
 };
-use crate::report::Moment;
+use libqdevice::base::Time;
+use libqdevice::report::Moment;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, from_str, to_vec};
 use std::mem::take;

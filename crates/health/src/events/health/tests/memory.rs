@@ -3,12 +3,12 @@
 use super::super::clusters::MAX_KNOWN;
 use super::sight::{ARBITER, N1, N2};
 use super::world::{APPEARED, HEALTHY_CLUSTER, World, node_report};
-use crate::base::{ClusterName, NodeId, Time};
 use crate::events::{
     ClusterHealth, Event, EventKind, KnownClusters, NodeHealth, NodeProblems, StoredAlarms,
     UnknownCluster,
 };
-use crate::report::{ClusterReport, ConfiguredNode, Moment};
+use libqdevice::base::{ClusterName, NodeId, Time};
+use libqdevice::report::{ClusterReport, ConfiguredNode, Moment};
 
 fn world_without_nodes() -> World {
     let mut world = World::healthy();

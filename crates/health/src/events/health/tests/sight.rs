@@ -1,6 +1,6 @@
 //! The hosts and links of the test world, and a node's view of them.
 
-use crate::base::NodeId;
+use libqdevice::base::NodeId;
 
 pub(super) const N1: usize = 0;
 pub(super) const N2: usize = 1;

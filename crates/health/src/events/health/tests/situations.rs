@@ -2,9 +2,9 @@
 
 use super::sight::{ARBITER, N1, N2, RING};
 use super::world::{World, node_report, set_connected};
-use crate::base::{NodeId, NodeState, Time, Vote};
 use crate::events::NodeHealth;
-use crate::report::{ConfiguredNode, ConnectionState, DeviceReport, QuorumNode};
+use libqdevice::base::{NodeId, NodeState, Time, Vote};
+use libqdevice::report::{ConfiguredNode, ConnectionState, DeviceReport, QuorumNode};
 
 const NONE: [&str; 3] = [""; 3];
 const CLEAR: &str = "all clear";

@@ -6,10 +6,10 @@
 use super::mailbox::{Mailbox, wall};
 use super::sight::{ARBITER, IDS, N1, N2, RING, Sight};
 use super::truth::is_true;
-use crate::base::{Algorithm, ClusterName, NodeName, Protection, TieBreaker, Time, Vote};
-use crate::client::{LinkFault, Notice, Reason};
 use crate::events::{ClusterHealth, Event, EventKind, NodeHealth, Source, Troubles};
-use crate::report::{ApartNode, ClusterReport, ConnectionState, Counts, DeviceReport, Moment};
+use libqdevice::base::{Algorithm, ClusterName, NodeName, Protection, TieBreaker, Time, Vote};
+use libqdevice::client::{LinkFault, Notice, Reason};
+use libqdevice::report::{ApartNode, ClusterReport, ConnectionState, Counts, DeviceReport, Moment};
 use serde_json::{Value, from_value, json};
 use std::mem::{replace, take};
 use std::sync::LazyLock;
@@ -277,7 +277,7 @@ impl World {
             Vote::Nack
         };
         set_connected(report, sight.links[index]);
-        report.unstable = node.health.unstable().cloned();
+        report.unstable = node.health.unstable().cloned().map(Into::into);
         let since_ms = report.apart.pop().map_or(wall, |apart| apart.since_ms);
         if sight.links[index] && sight.links[RING] && !sight.links[1 - index] {
             let node = IDS[1 - index];
@@ -412,7 +412,7 @@ pub(super) static HEALTHY_CLUSTER: LazyLock<ClusterReport> = LazyLock::new(|| {
             "heuristics": {"latest": "pass", "membership": "pass", "regular": "pass"}})
     });
     let report = json!({"name": "K", "algorithm": "ffsplit", "tie_breaker": {"rule": "lowest"}, "keep_active_partition": true,
-        "finding": crate::vote::Finding::Nobody, "last_decision": 0, "counts": Counts::default(), "nodes": nodes});
+        "finding": libqdevice::vote::Finding::Nobody, "last_decision": 0, "counts": Counts::default(), "nodes": nodes});
     from_value(report).unwrap()
 });
 

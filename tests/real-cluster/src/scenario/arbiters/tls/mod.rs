@@ -15,7 +15,7 @@ use crate::keys::{CertificateSource, TestCertificates, enrol};
 use crate::program::Side;
 use crate::scenario::{Outcome, Scenario, Stage};
 use anyhow::{Context as _, Result, ensure};
-use libqdevice::certs::KeyKind;
+use qdevice_pki::certs::KeyKind;
 use std::path::Path;
 use std::{fmt, fs};
 

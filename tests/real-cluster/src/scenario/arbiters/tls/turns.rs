@@ -5,7 +5,7 @@ use crate::cluster::{Cluster, EVENT_TIMEOUT};
 use crate::keys::{NODE_DB, SERVER_DB, TestCertificates};
 use crate::program::{Pairing, Side};
 use anyhow::{Context as _, Result, ensure};
-use libqdevice::certs::{KeyKind, fingerprint};
+use qdevice_pki::certs::{KeyKind, fingerprint};
 use std::fs;
 
 /// Runs all cases that the tested programs support.

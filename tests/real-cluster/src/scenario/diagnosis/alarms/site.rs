@@ -18,7 +18,7 @@ pub(super) const HOSTS: [Place; 3] = [N1, N2, ARBITER];
 const NAMES: [&str; 3] = ["n1", "n2", "arbiter"];
 
 const HOOK: &str = include_str!("../../../../../../dist/mail-hook");
-const PLUGIN: &str = include_str!("../../../../../../examples/monitoring/check_corosync_qdevice");
+const PLUGIN: &str = include_str!("../../../../../../dist/check_corosync_qdevice");
 const MAIL_TIMEOUT: Duration = Duration::from_secs(60);
 /// `sendmail` fails temporarily while this file exists.
 pub(super) const MAIL_OUTAGE: &str = "/usr/local/sbin/sendmail.down";

@@ -6,7 +6,8 @@ use crate::cluster::EVENT_TIMEOUT;
 use crate::conf::CLUSTER;
 use crate::scenario::steps::administrator::edit;
 use anyhow::{Context as _, Result, ensure};
-use libqdevice::corosync_conf::{CorosyncConf, Remedy};
+use qdevice_health::remedy::Remedy;
+use qdevice_system::corosync_conf::CorosyncConf;
 
 /// Words that begin an alternative to the preceding steps.
 const ALTERNATIVES: [&str; 4] = [". Or", ". Alternatively", ". If", ". To keep"];

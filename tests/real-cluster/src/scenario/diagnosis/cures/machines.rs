@@ -6,8 +6,8 @@ use crate::host::Host;
 use crate::scenario::steps::administrator::{edit, run_tool};
 use crate::{interrupt, reports};
 use anyhow::{Context as _, Result, bail};
-use libqdevice::report::Code;
-use libqdevice::report::checks::{Finding, Severity};
+use libqdevice::report::{Code, Severity};
+use qdevice_health::checks::Finding;
 use std::time::Duration;
 
 /// Hosts by their names: `n1`, `n2`, `server`, or `nodes` for all nodes.

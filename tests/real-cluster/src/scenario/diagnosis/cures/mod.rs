@@ -28,8 +28,8 @@ use crate::scenario::{Outcome, Scenario, Stage};
 use anyhow::{Context as _, Result, ensure};
 use follow::Reader;
 use libqdevice::report::Code;
-use libqdevice::report::checks::Finding;
 use list::{Entry, Line};
+use qdevice_health::checks::Finding;
 
 /// Name and number of nodes of each group of situations. Only the first one runs in the usual
 /// suites.

@@ -6,8 +6,7 @@ use crate::cluster::Place;
 use crate::conf::{Conf, Device, QNETD};
 use crate::scenario::{Outcome, Scenario, Stage, only_ours};
 use anyhow::{Context as _, Result, ensure};
-use libqdevice::report::Code;
-use libqdevice::report::checks::Severity;
+use libqdevice::report::{Code, Severity};
 
 pub(super) fn scenarios() -> Vec<Scenario> {
     vec![

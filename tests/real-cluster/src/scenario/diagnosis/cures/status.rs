@@ -196,5 +196,5 @@ pub(super) fn until_printed(
 pub(super) const NAGIOS: &str = concat!(
     "'",
     env!("CARGO_MANIFEST_DIR"),
-    "/../../examples/monitoring/check_corosync_qdevice'"
+    "/../../dist/check_corosync_qdevice'"
 );

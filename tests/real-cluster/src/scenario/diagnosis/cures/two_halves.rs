@@ -16,8 +16,9 @@ use crate::scenario::{
     Outcome, Scenario, Stage, TOLERANCE, judge_overlaps, only_ours, total_overlap,
 };
 use anyhow::{Context as _, Result, ensure};
-use libqdevice::corosync_conf::{CorosyncConf, Remedy};
 use libqdevice::report::Code;
+use qdevice_health::remedy::Remedy;
+use qdevice_system::corosync_conf::CorosyncConf;
 use std::time::Duration;
 
 pub(super) fn scenarios() -> Vec<Scenario> {

@@ -9,7 +9,7 @@ use crate::scenario::Outcome;
 use crate::{interrupt, reports};
 use anyhow::{Context as _, Result, ensure};
 use libqdevice::base::NodeId;
-use libqdevice::report::{Forecast, Prediction, SingleFailure};
+use qdevice_health::forecast::{Forecast, Prediction, SingleFailure};
 use std::collections::BTreeMap;
 use std::time::Duration;
 

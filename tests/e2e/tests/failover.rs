@@ -6,7 +6,7 @@
 use e2e::report::ReportKind;
 use e2e::stage::{LEFT, Programs, RIGHT, Signal, TOGETHER, Testbed, upstream_arbiter};
 use libqdevice::base::RingId;
-use libqdevice::io::clock;
+use qdevice_system::clock;
 use std::io::{Read as _, Write as _};
 use std::net::TcpListener;
 use std::path::PathBuf;
