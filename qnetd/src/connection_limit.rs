@@ -52,6 +52,10 @@ impl ConnectionLimit {
         }
     }
 
+    pub(crate) const fn room(&self, connected: usize) -> usize {
+        self.slots.saturating_sub(connected)
+    }
+
     /// Reserves a slot for a new connection, in addition to `connected` others.
     ///
     /// Logs the reason and returns `None` if the connection has to be closed.

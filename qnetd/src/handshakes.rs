@@ -7,6 +7,7 @@ use std::io;
 use std::num::NonZero;
 use std::pin::pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::task::JoinHandle;
@@ -26,6 +27,32 @@ pub(crate) struct HandshakePool {
     active: Arc<Permits>,
     /// Permits for handshakes that wait for a thread to answer the first message of the client.
     starting: Arc<Permits>,
+    load: Load,
+}
+
+/// Number of handshakes that wait for a thread.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Load(Arc<AtomicUsize>);
+
+/// A handshake that counts towards the [`Load`] until this is dropped.
+#[derive(Debug)]
+pub(crate) struct Waiting(Load);
+
+impl Load {
+    pub(crate) fn add(&self) -> Waiting {
+        self.0.fetch_add(1, Ordering::Relaxed);
+        Waiting(self.clone())
+    }
+
+    pub(crate) fn is_too_high(&self) -> bool {
+        self.0.load(Ordering::Relaxed) > MAX_WAITING
+    }
+}
+
+impl Drop for Waiting {
+    fn drop(&mut self) {
+        self.0.0.fetch_sub(1, Ordering::Relaxed);
+    }
 }
 
 /// Handshake to perform.
@@ -52,8 +79,13 @@ impl HandshakePool {
             threads: runtime.handle().clone(),
             active: Permits::new(MAX_ACTIVE),
             starting: Permits::new(threads * STARTING_PER_THREAD),
+            load: Load::default(),
         };
         Ok((runtime, pool))
+    }
+
+    pub(crate) fn load(&self) -> Load {
+        self.load.clone()
     }
 
     /// Returns the threads, for other work that must not delay votes.
@@ -88,11 +120,11 @@ impl Handshake {
         let arrived = timeout(TIMEOUT, first_message).await;
         arrived.unwrap_or_else(|_| Err(TlsFault::too_slow(TIMEOUT)))?;
         let permits = async {
-            (
-                of_address.acquire().await,
-                pool.active.acquire().await,
-                pool.starting.acquire().await,
-            )
+            let address_permit = of_address.acquire().await;
+            let active_permit = pool.active.acquire().await;
+            // Silent clients can use up the other permits without causing any load.
+            let _waiting = pool.load.add();
+            (address_permit, active_permit, pool.starting.acquire().await)
         };
         let Ok((address_permit, active_permit, starting_permit)) = timeout(MAX_WAIT, permits).await
         else {
@@ -144,8 +176,11 @@ pub(crate) const MAX_ACTIVE: usize = 1024;
 /// Number of new handshakes that may wait for each thread, so that it does not become idle.
 const STARTING_PER_THREAD: usize = 4;
 
+/// Number of waiting handshakes above which new connections are parked. One address cannot reach it.
+pub(crate) const MAX_WAITING: usize = MAX_ACTIVE / 2;
+
 /// Maximum wait for the permits. By default, the client has given up by then.
-const MAX_WAIT: Duration = Duration::from_secs(8);
+pub(crate) const MAX_WAIT: Duration = Duration::from_secs(8);
 
 /// Maximum duration of a handshake.
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -177,6 +212,7 @@ mod tests {
                 threads: Handle::current(),
                 active: Arc::clone(active),
                 starting: Permits::new(1),
+                load: Load::default(),
             },
             of_address: Permits::new(2),
         }

@@ -18,6 +18,7 @@
 //! grace             grace period after the daemon was paused
 //! keys              certificates for TLS
 //! handshakes        threads for TLS handshakes
+//! parking           new connections that wait during an overload
 //! permits           semaphore that serves the newest waiter first
 //! failures          last failure of each client
 //! joins             nodes that join with a token
@@ -45,6 +46,7 @@ mod listener;
 mod mailbox;
 mod main_loop;
 mod memory_budget;
+mod parking;
 mod permits;
 mod quota;
 mod run;

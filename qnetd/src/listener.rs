@@ -1,3 +1,5 @@
+use crate::handshakes::Load;
+use crate::parking::Parking;
 use libqdevice::base::Millis;
 use qdevice_system::daemon_options::qnetd::{Family, Listen};
 use qdevice_system::log::tell;
@@ -7,11 +9,12 @@ use rustix::net::sockopt::{set_ipv6_v6only, set_socket_reuseaddr};
 use rustix::net::{AddressFamily, SocketFlags, SocketType};
 use std::future::poll_fn;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener as StdListener, ToSocketAddrs};
-use std::task::Poll;
+use std::task::{Context, Poll};
 use std::time::Duration;
 use std::{io, thread};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::task::JoinHandle;
+use tokio::task::{JoinHandle, unconstrained};
+use tokio::time::sleep;
 
 /// Opens the listening socket.
 ///
@@ -67,6 +70,8 @@ fn bind(listen: &Listen, backlog: u32) -> io::Result<StdListener> {
     Err(last)
 }
 
+type Client = (TcpStream, SocketAddr);
+
 /// The listening socket.
 #[derive(Debug)]
 pub(crate) struct Listener {
@@ -74,15 +79,19 @@ pub(crate) struct Listener {
     pause: AcceptBackoff,
     /// Empty task, queued after the last batch. Once it has run, so have the tasks before it.
     turn: Option<JoinHandle<()>>,
+    load: Load,
+    parked: Parking<Client>,
 }
 
 impl Listener {
     /// Takes over a listening socket. Needs a runtime.
-    pub(crate) fn serve(socket: StdListener) -> io::Result<Self> {
+    pub(crate) fn serve(socket: StdListener, load: Load) -> io::Result<Self> {
         Ok(Self {
             socket: TcpListener::from_std(socket)?,
             pause: AcceptBackoff::default(),
             turn: None,
+            load,
+            parked: Parking::new(),
         })
     }
 
@@ -90,36 +99,57 @@ impl Listener {
     ///
     /// After a full batch, it first lets all waiting tasks run. Otherwise a storm would make their
     /// queue ever longer, and the heartbeats of connected nodes would wait behind it.
-    pub(crate) async fn accept(&mut self, accepted: &mut Vec<(TcpStream, SocketAddr)>) {
+    ///
+    /// `room` is the number of file descriptors that parked connections may use.
+    pub(crate) async fn accept(&mut self, accepted: &mut Vec<Client>, room: usize) {
         if let Some(turn) = &mut self.turn {
             // An empty task cannot fail.
             let _ = turn.await;
             self.turn = None;
         }
-        loop {
+        while accepted.is_empty() {
             self.pause.over().await;
-            let failed = poll_fn(|cx| {
-                while accepted.len() < ACCEPT_BATCH {
-                    match self.socket.poll_accept(cx) {
-                        Poll::Ready(Ok(client)) => accepted.push(client),
-                        Poll::Ready(Err(error)) => return Poll::Ready(Some(error)),
-                        Poll::Pending if accepted.is_empty() => return Poll::Pending,
-                        Poll::Pending => break,
-                    }
-                }
-                Poll::Ready(None)
-            })
+            if self.parked.len() == 0 && !self.load.is_too_high() {
+                poll_fn(|cx| self.poll_clients(cx, accepted, ACCEPT_BATCH)).await;
+                continue;
+            }
+            let limit = room.saturating_sub(self.parked.len()).min(PARKING_BATCH);
+            let mut new = Vec::new();
+            let _: Poll<()> = unconstrained(poll_fn(|cx| {
+                Poll::Ready(self.poll_clients(cx, &mut new, limit))
+            }))
             .await;
-            if let Some(error) = failed {
-                self.pause.begin("connection", &error);
-            }
-            if accepted.len() == ACCEPT_BATCH {
-                self.turn = Some(tokio::spawn(async {}));
-            }
-            if !accepted.is_empty() {
-                return;
+            self.parked.add(new);
+            if self.load.is_too_high() {
+                sleep(PARKING_INTERVAL).await;
+            } else {
+                accepted.extend(self.parked.take_newest(ACCEPT_BATCH));
             }
         }
+        if accepted.len() == ACCEPT_BATCH {
+            self.turn = Some(tokio::spawn(async {}));
+        }
+    }
+
+    /// Accepts up to `limit` clients. Pending if there is neither a client nor an error.
+    fn poll_clients(
+        &mut self,
+        cx: &mut Context<'_>,
+        clients: &mut Vec<Client>,
+        limit: usize,
+    ) -> Poll<()> {
+        while clients.len() < limit {
+            match self.socket.poll_accept(cx) {
+                Poll::Ready(Ok(client)) => clients.push(client),
+                Poll::Ready(Err(error)) => {
+                    self.pause.begin("connection", &error);
+                    break;
+                }
+                Poll::Pending if clients.is_empty() => return Poll::Pending,
+                Poll::Pending => break,
+            }
+        }
+        Poll::Ready(())
     }
 }
 
@@ -191,6 +221,12 @@ const ADDRESS_RETRY: Duration = Duration::from_millis(200);
 
 /// Maximum number of connections accepted before existing clients are served again.
 const ACCEPT_BATCH: usize = 64;
+
+/// Maximum number of connections parked at once.
+const PARKING_BATCH: usize = 1024;
+
+/// Interval at which new connections are parked during an overload.
+const PARKING_INTERVAL: Duration = Duration::from_millis(20);
 
 #[cfg(test)]
 mod tests {
@@ -278,15 +314,44 @@ mod tests {
         let address = socket.local_addr().unwrap();
         let connect = |_| std::net::TcpStream::connect(address).unwrap();
         let _clients: Vec<_> = (0..=ACCEPT_BATCH).map(connect).collect();
-        let mut listener = Listener::serve(socket).unwrap();
-        listener.accept(&mut Vec::new()).await;
+        let mut listener = Listener::serve(socket, Load::default()).unwrap();
+        listener.accept(&mut Vec::new(), 0).await;
         assert!(listener.turn.is_some());
 
         // These are more tasks than the runtime polls before it returns to the main loop.
         let tasks: Vec<_> = (0..1000).map(|_| tokio::spawn(async {})).collect();
         listener.turn = Some(tokio::spawn(async {}));
-        listener.accept(&mut Vec::new()).await;
+        listener.accept(&mut Vec::new(), 0).await;
         assert!(tasks.iter().all(JoinHandle::is_finished));
+    }
+
+    #[tokio::test]
+    async fn overload_defers_clients_and_serves_the_newest() {
+        let socket = listen(Family::V4, Some("127.0.0.1"));
+        let address = socket.local_addr().unwrap();
+        let load = Load::default();
+        let mut listener = Listener::serve(socket, load.clone()).unwrap();
+        let waiting: Vec<_> = (0..=crate::handshakes::MAX_WAITING)
+            .map(|_| load.add())
+            .collect();
+        let (mut accepted, mut clients) = (Vec::new(), Vec::new());
+        for _ in 0..=ACCEPT_BATCH {
+            clients.push(TcpStream::connect(address).await.unwrap());
+            let attempt = listener.accept(&mut accepted, 100);
+            assert!(
+                tokio::time::timeout(Duration::from_millis(1), attempt)
+                    .await
+                    .is_err()
+            );
+        }
+        drop(waiting);
+        listener.accept(&mut accepted, 100).await;
+        let has = |client: &TcpStream| {
+            accepted
+                .iter()
+                .any(|(_, from)| *from == client.local_addr().unwrap())
+        };
+        assert!(!has(&clients[0]) && has(&clients[ACCEPT_BATCH]));
     }
 
     #[test]

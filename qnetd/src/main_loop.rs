@@ -65,6 +65,7 @@ impl MainLoop {
         tokio::pin!(stop);
         let state_file = loop {
             let deadline = hub.lock().set_alarm();
+            let room = hub.lock().room();
             tokio::select! {
                 biased;
                 state_file = &mut stop => break state_file,
@@ -99,7 +100,7 @@ impl MainLoop {
                     hub.lock().take(incoming);
                     yield_now().await;
                 }
-                () = listener.accept(&mut accepted) => {
+                () = listener.accept(&mut accepted, room) => {
                     // Handle disconnects first: they free slots for the new clients.
                     yield_now().await;
                     for (stream, address) in accepted.drain(..) {

@@ -163,7 +163,11 @@ fn serve(cli: &Cli, readiness: &mut Option<Readiness>) -> Result<(), Fatal> {
     let result = runtime.block_on(async {
         let stop = StopSignals::new().map_err(crit("Can't handle signals"))?;
         let ipc = ipc.serve().map_err(crit("Can't serve local socket"))?;
-        let listener = Listener::serve(listener).map_err(crit("Can't serve clients"))?;
+        let load = handshakes
+            .as_ref()
+            .map(HandshakePool::load)
+            .unwrap_or_default();
+        let listener = Listener::serve(listener, load).map_err(crit("Can't serve clients"))?;
         let event_publisher = EventPublisher::new(Source::Qnetd, RejectionLimit::default());
         let (requests, hub_requests, certificate_events) = Requests::new();
         let hooks = publish_events(cli, &event_publisher, hub_requests);

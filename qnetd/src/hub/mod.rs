@@ -303,6 +303,11 @@ impl Hub {
         })
     }
 
+    /// Returns the number of further connections for which there are file descriptors.
+    pub(crate) fn room(&self) -> usize {
+        self.connection_limit.room(self.clients.len())
+    }
+
     /// Returns when to call [`handle_timeout`](Self::handle_timeout). If an event brings this time
     /// forward, the hub signals [`Self::earlier`].
     pub(crate) fn set_alarm(&mut self) -> Option<Time> {
