@@ -102,6 +102,7 @@ impl<'a> Email<'a> {
         let from = with_domain(&sender.address, &host.name)?;
         let domain = from.domain().to_owned();
         let subject: String = input.subject.chars().take(MAX_SUBJECT).collect();
+        #[expect(clippy::disallowed_methods, reason = "it only makes the id unique")]
         let now = SystemTime::now().duration_since(UNIX_EPOCH);
         let id = format!(
             "<{}.{}@{domain}>",

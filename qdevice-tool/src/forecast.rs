@@ -253,7 +253,8 @@ mod tests {
 
     fn shown_with(absent: &Value, predictions: &Value, change: impl Fn(&mut Forecast)) -> String {
         let health = (absent != &json!([])).then(|| {
-            json!({"state": "node-missing", "severity": "warning", "text": "node 3 is down or cut off",
+            json!({"state": "node-missing", "severity": "warning", "code": "node-missing",
+                "text": "node 3 is down or cut off",
                 "remedy": "start node 3, or repair its network"})
         });
         let forecast = json!({"health": health, "schema": 1, "report": "qdevice-forecast", "version": "1", "at_ms": 1, "node": 1,

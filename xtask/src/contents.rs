@@ -55,7 +55,9 @@ fn differences(listed: &BTreeSet<String>, installed: &BTreeSet<String>) -> Vec<S
 fn create_placeholders(target: &Path, listed: &BTreeSet<String>) -> Outcome {
     let release = target.join("release");
     fs::create_dir_all(&release).map_err(|e| format!("{}: {e}", release.display()))?;
-    for line in listed {
+    let mail_hook = "/usr/bin/corosync-mail-hook".to_owned();
+    // The packages install that program under two other names.
+    for line in listed.iter().chain([&mail_hook]) {
         let name = line
             .rsplit_once('/')
             .map_or(line.as_str(), |(_, name)| name);

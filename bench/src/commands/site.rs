@@ -54,11 +54,14 @@ impl Site {
         cluster.watch_rarely()?;
         cluster.set_qdevice_options(&["-f"]);
         let (host, node) = (cluster.qnetd_host(), cluster.node(1)?.host());
-        for (host, daemon) in [(host, "qnetd"), (node, "qdevice")] {
+        for (host, daemon, hooks) in [
+            (host, "qnetd", "qnetd/hooks.d"),
+            (node, "qdevice", "qdevice-hooks.d"),
+        ] {
             host.write("/etc/corosync/systemctl", SYSTEMCTL)?;
             let install = format!(
                 "mkdir -p /run/systemd/system && install -D systemctl /run/bin/systemctl && \
-                 systemctl enable corosync-{daemon} && install -D /bin/true {daemon}/hooks.d/true"
+                 systemctl enable corosync-{daemon} && install -D /bin/true {hooks}/true"
             );
             shell(&cluster, host, &install)?;
         }

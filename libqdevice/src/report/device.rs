@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 /// Output of `corosync-qdevice-tool -s --json`: the node, its server and its vote.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[expect(clippy::struct_excessive_bools, reason = "they are independent")]
 pub struct DeviceReport {
     #[serde(flatten)]
     pub heading: Heading,

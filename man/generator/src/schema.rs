@@ -20,7 +20,7 @@ const DESCRIPTION: &str = "Schema version 1, generated from the types of the rep
 #[derive(JsonSchema)]
 #[schemars(extend("additionalProperties" = true))]
 #[expect(dead_code, reason = "it only describes the output")]
-struct Event {
+struct Line {
     #[schemars(extend("const" = events::SCHEMA))]
     schema: u32,
     source: Source,
@@ -42,7 +42,7 @@ pub(crate) fn text() -> String {
         corosync_qnetd_tool::schemas(generator),
         corosync_qdevice_tool::schemas(generator),
     ];
-    let event = Event::json_schema(generator);
+    let event = Line::json_schema(generator);
     let mut definitions = generator.take_definitions(true);
     let mut all = Vec::new();
     for (name, report) in reports.concat() {

@@ -40,10 +40,10 @@ smoke_test() { inside runuser -u nobody -- sh -c "$(cat "$here/../../dist/smoke-
 # The hook, the plugin and the timer of each package are off until the administrator enables them,
 # and updates keep that choice.
 monitoring_files() {
-    local part timer plugin textfiles=/var/lib/prometheus/node-exporter
+    local part timer textfiles=/var/lib/prometheus/node-exporter
     inside mkdir -p $textfiles
     for part in qnetd qdevice; do
-        timer=corosync-$part-textfile.timer plugin=/usr/lib/nagios/plugins/check_corosync_$part
+        timer=corosync-$part-textfile.timer
         check "$part is updated" install_debs "$(ours $part)"
         check "it has no hook" sh_inside "corosync-$part-tool test-hooks | grep 'No hook has run'"
         check "its timer is off" sh_inside "systemctl is-enabled $timer | grep -x disabled && ! systemctl is-active $timer"

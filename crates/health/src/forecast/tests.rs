@@ -139,6 +139,7 @@ fn lms_and_wait_for_all_need_no_arbiter() {
     let mut sample = Sample::new(2, "lms", &["a"]).with_members(1);
     assert_eq!(sample.lines()[1], "a: go on [] -, stop [1] 10700 !");
     sample.quorum["flags"] = json!(["quorate", "wait-for-all"]);
+    sample.status["keeps_vote"] = json!(true);
     assert_eq!(sample.lines()[1], "a: go on [1] 0, stop [] - !");
     sample.status["keeps_vote"] = json!(false);
     assert_eq!(sample.lines()[1], "a: go on [] -, stop [1] 10700 !");
@@ -149,6 +150,7 @@ fn vote_needs_the_arbiter_without_two_nodes() {
     let row = |members| {
         let mut sample = Sample::new(3, "lms", &["a"]).with_members(members);
         sample.quorum["flags"] = json!(["quorate", "wait-for-all"]);
+        sample.status["keeps_vote"] = json!(true);
         sample.forecast().predictions[members].go_on.len()
     };
     assert_eq!([row(2), row(1)], [2, 0]);
@@ -379,6 +381,7 @@ fn vote_goes_to_the_half_that_can_use_it() {
     }
     let winners = |sample: &Sample| sample.forecast().predictions.pop().unwrap().go_on;
     sample.quorum["quorum"] = json!(7);
+    sample.status["expected_votes_at_start"] = json!(12);
     assert_eq!(winners(&sample), [NodeId(1), NodeId(2)]);
     // Nodes 1 and 2 withhold the vote, or it is too little for them.
     for (at_start, quorum) in [(9, 7), (14, 8)] {

@@ -38,6 +38,7 @@ impl Failure {
     }
 
     /// Changes the exit status.
+    #[must_use]
     pub fn exiting_with(self, exit: u8) -> Self {
         Self { exit, ..self }
     }

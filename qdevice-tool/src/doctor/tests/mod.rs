@@ -151,6 +151,7 @@ impl Node {
                 (config.host, config.tls, config.tie_breaker);
         }
         change(&mut view, &mut report);
+        report.expected_votes_at_start = view.highest_expected.into();
         let corosync = Corosync::with(view, situation.file.as_ref().unwrap());
         situation.site.corosync = Ok(Some(corosync));
         situation.site.daemon.process = Process::Running(Box::new(report));

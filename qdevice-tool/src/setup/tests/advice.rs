@@ -59,6 +59,8 @@ fn situation(world: &World, index: usize) -> Situation {
             data_center: 0,
             name: conf.names.get(*id).cloned(),
         };
+        report.expected_votes_at_start = loaded.votes().expected_at_start();
+        report.reaching.fill(view.node);
         report.configured = conf.nodes.iter().map(listed).collect();
         (report.node, report.quorate, report.membership) = (view.node, view.quorate, members);
         (report.server.algorithm, report.server.tie_breaker) =

@@ -1,4 +1,4 @@
-//! Tests the monitoring examples: alert rules and the Nagios check.
+//! Tests the Nagios plugin and the example alert rules.
 
 use super::{ALL, node, our_testbed, server};
 use e2e::stage::Testbed;
@@ -42,7 +42,7 @@ pub(crate) fn check(tool: &str, socket: &Path, args: &[&str]) -> Option<(String,
 
 /// Like [`check`], with the whole command line of the tool.
 fn run_check(tool: &str, socket: &Path, args: &[&str]) -> Option<(String, Option<i32>)> {
-    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../examples/monitoring");
+    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../dist");
     let mut command = Command::new("python3");
     command
         .arg(script.join("check_corosync_qdevice"))

@@ -139,8 +139,8 @@ fn member_is_not_called_disconnected() {
 }
 
 #[test]
-fn older_daemon_shows_another_ca() {
-    let changes = json!({"cast": cast("nack"), "membership": [1], "quorate": false,
+fn arbiter_with_another_ca_is_named() {
+    let changes = json!({"cast": cast("nack"), "membership": [1], "quorate": false, "reaching": [],
         "agreement": change("a", "a", "configuration"), "servers": [server("a", "connected", "ack")]});
     let cause = "The vote from a is being ignored, because it has a new CA or has turned TLS \
         on or off. All nodes must agree to the change, but n2 is down";
