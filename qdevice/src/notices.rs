@@ -6,7 +6,7 @@ use libqdevice::base::{Facts, Level};
 use libqdevice::client::{LinkFault, Notice, Reason};
 use libqdevice::wire::ReplyErrorCode;
 use qdevice_corosync::Corosync;
-use qdevice_health::judgement::ExclusionAdvice as _;
+use qdevice_health::WithFix;
 use qdevice_system::clock;
 use qdevice_system::log::tell_of;
 
@@ -23,11 +23,7 @@ impl<C: Corosync> Hub<'_, C> {
             let health = self.event_publisher.builder_mut().node_health_mut();
             health.on_notice(clock::now(), host, notice);
         }
-        let fix = if let Notice::Excluded(exclusion) = notice {
-            format!(". Fix: {}", exclusion.fix())
-        } else {
-            String::new()
-        };
+        let line = WithFix(notice);
         match host {
             Some(host) if view.names_servers() && notice.is_of_server() => {
                 let peer = with_port(host, self.node.config().port);
@@ -35,9 +31,9 @@ impl<C: Corosync> Hub<'_, C> {
                     peer: Some(&peer),
                     ..facts
                 };
-                tell_of(level, &facts, &format_args!("{host}: {notice}{fix}"));
+                tell_of(level, &facts, &format_args!("{host}: {line}"));
             }
-            Some(_) | None => tell_of(level, &facts, &format_args!("{notice}{fix}")),
+            Some(_) | None => tell_of(level, &facts, &line),
         }
         if !view.names_servers() || self.changes_state(notice) {
             self.event_publisher

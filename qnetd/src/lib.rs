@@ -16,6 +16,7 @@
 //! quota             rate limits for messages
 //! memory_budget     memory limit for messages
 //! grace             grace period after the daemon was paused
+//! identity          follows a change of the CA
 //! keys              certificates for TLS
 //! handshakes        threads for TLS handshakes
 //! parking           new connections that wait during an overload

@@ -9,7 +9,9 @@ pub mod events;
 pub mod fix;
 pub mod forecast;
 pub mod judgement;
+mod notice;
 mod problem;
 pub mod remedy;
 
+pub use notice::WithFix;
 pub use problem::Problem;

@@ -1,8 +1,9 @@
 //! Decision algorithms. The server half decides which partition gets the vote. The client half
 //! chooses the vote of a node that has lost the server.
 //!
-//! The algorithms judge a view of the cluster, and ask the [`guard`] for votes. A fault in them can
-//! cost the vote, but cannot give it to two partitions. Nothing here depends on the wire format.
+//! The algorithms judge a view of the cluster, and ask the [`guard`] for votes. A fault in their
+//! ranking can cost the vote, but cannot give it to two partitions. docs/design/safety.md lists the
+//! files that the guard trusts. Nothing here depends on the wire format.
 
 mod candidates;
 mod ffsplit;

@@ -1,5 +1,5 @@
 //! Bindings to libvotequorum, libcmap and libcpg, loaded at run time. All `unsafe` code of this
-//! program is here.
+//! crate is here.
 //!
 //! Threads, retries and the meaning of notifications are handled by the callers. The types have
 //! safe methods, because:

@@ -1,5 +1,4 @@
-//! Certificates and the NSS database that stores them. TLS is in `tls`, the enrolment commands in
-//! `net-certutil`.
+//! Certificates and the NSS database that stores them.
 //!
 //! - [`CertifiedName`] and [`Profile`] are rules without I/O.
 //! - [`Authority`], [`Request`] and [`Bundle`] build and check X.509 data with OpenSSL. They use no

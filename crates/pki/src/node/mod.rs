@@ -1,4 +1,4 @@
-//! The certificates of a node. `corosync-qdevice-tool` uses [`certificates`].
+//! The certificates of a node.
 
 pub(crate) mod certificates;
 pub mod check;

@@ -1,4 +1,4 @@
-//! TLS for both daemons, with OpenSSL and the certificates of their NSS databases. Feature `tls`.
+//! TLS for both daemons, with OpenSSL and the certificates of their NSS databases.
 //!
 //! The server checks which cluster a certificate belongs to, and the protocol decides when TLS
 //! starts. The system's crypto policy selects versions, ciphers and keys.

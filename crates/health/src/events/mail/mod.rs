@@ -2,7 +2,7 @@
 //!
 //! An event only tells the outbox that a cluster has news. The mail itself is written when it is
 //! sent, from the problems that are open at that moment, so it is true however long it has had to
-//! wait.
+//! wait. The tests are in `events/health/tests`, because they begin with the alarms.
 //!
 //! ```text
 //! message     the texts of an event
