@@ -21,7 +21,7 @@ impl<T> Parking<T> {
         self.0.len()
     }
 
-    /// Adds connections, and closes those that have waited for too long.
+    /// Adds connections, and closes those that have waited too long.
     pub(crate) fn add(&mut self, connections: impl IntoIterator<Item = T>) {
         let now = Instant::now();
         self.0.extend(connections.into_iter().map(|one| (now, one)));

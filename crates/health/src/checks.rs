@@ -15,7 +15,7 @@ pub struct Finding {
     pub code: Code,
     /// An English sentence whose wording may change.
     pub text: String,
-    /// The suggested fix; `null` if there is no problem.
+    /// The suggested fix; `null` if the check has passed.
     #[cfg_attr(feature = "schema", schemars(with = "Option<String>"))]
     pub remedy: Option<Fix>,
 }

@@ -21,7 +21,7 @@ pub struct ReportedFinding {
     pub code: Code,
     /// An English sentence whose wording may change.
     pub text: String,
-    /// The suggested fix; `None` if there is no problem.
+    /// The suggested fix; `None` if the check has passed.
     pub remedy: Option<String>,
 }
 
