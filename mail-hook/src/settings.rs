@@ -69,7 +69,8 @@ fn address_in(value: &str) -> Option<&str> {
 /// Parses an address. The name of a local user gets `domain`.
 pub(crate) fn with_domain(address: &str, domain: &str) -> Result<Address, String> {
     let (user, domain) = address.rsplit_once('@').unwrap_or((address, domain));
-    Address::new(user, domain).map_err(|error| {
+    // Some host names have an underscore, which the domain of an address must not have.
+    Address::new(user, domain.replace('_', "-")).map_err(|error| {
         format!("Cannot use the address {user}@{domain}: {error}. Set a valid one in {FILE}.")
     })
 }

@@ -1,4 +1,4 @@
-//! `tests/packages/mail.sh` also tries the hook with real mail servers, and in the arbiter's sandbox.
+//! `tests/packages/mail.sh` also tries the hook with real mail servers.
 
 use crate::email::Input;
 use std::fs;
@@ -8,9 +8,10 @@ use std::thread;
 use test_support::refusing::RefusingPort;
 use test_support::script;
 
-/// A host named `arbiter`. Its directory replaces the root, and has the programs that would reach
-/// the real mail server or log.
+/// A host whose directory replaces the root, and has the programs that would reach the real mail
+/// server or log.
 struct Host {
+    name: &'static str,
     directory: tempfile::TempDir,
     /// The summary of the email, and the start of its text.
     news: String,
@@ -20,6 +21,7 @@ struct Host {
 impl Host {
     fn new() -> Self {
         let host = Self {
+            name: "arbiter",
             directory: tempfile::tempdir().unwrap(),
             news: "n1 is missing".to_owned(),
             is_sandboxed: false,
@@ -60,7 +62,7 @@ impl Host {
     fn run_with_port(&self, event: &str, smtp_port: u16, is_sandboxed: bool) -> (u8, String) {
         let root = self.directory.path();
         let host = crate::Host {
-            name: "arbiter".to_owned(),
+            name: self.name.to_owned(),
             root: root.to_owned(),
             search_path: format!("{}:/usr/bin:/bin", root.display()).into(),
             smtp_port,
@@ -124,6 +126,16 @@ fn email_has_summary_text_and_json() {
     );
     assert_has(&sent, "\nAuto-Submitted: auto-generated\n");
     assert_has(&sent, "\n\nn1 is missing.\nCheck it.\n\n{\"node\":1}\n");
+}
+
+#[test]
+fn host_name_may_have_an_underscore() {
+    let host = Host {
+        name: "pve_1",
+        ..Host::new()
+    };
+    assert_eq!(host.run(ALARM).0, 0);
+    assert!(host.sent().starts_with("-i root\n"), "{}", host.sent());
 }
 
 #[test]

@@ -176,7 +176,8 @@ pub(crate) const MAX_ACTIVE: usize = 1024;
 /// Number of new handshakes that may wait for each thread, so that it does not become idle.
 const STARTING_PER_THREAD: usize = 4;
 
-/// Number of waiting handshakes above which new connections are parked. One address cannot reach it.
+/// Number of waiting handshakes above which new connections are parked. One address cannot
+/// exceed it.
 pub(crate) const MAX_WAITING: usize = MAX_ACTIVE / 2;
 
 /// Maximum wait for the permits. By default, the client has given up by then.

@@ -1,8 +1,8 @@
 use crate::handshakes::Load;
 use crate::parking::Parking;
-use libqdevice::base::Millis;
+use libqdevice::base::{Level, Millis};
 use qdevice_system::daemon_options::qnetd::{Family, Listen};
-use qdevice_system::log::tell;
+use qdevice_system::log::{counted, tell, tell_of};
 use qdevice_system::{AcceptBackoff, clock, interface_addresses, tune};
 use rustix::io::Errno;
 use rustix::net::sockopt::{set_ipv6_v6only, set_socket_reuseaddr};
@@ -119,7 +119,11 @@ impl Listener {
                 Poll::Ready(self.poll_clients(cx, &mut new, limit))
             }))
             .await;
-            self.parked.add(new);
+            let closed = self.parked.add(new);
+            if closed > 0 {
+                let text = "Closing new connections, because too many clients are starting TLS at the same time. They will try again";
+                tell_of(Level::Warning, &counted("overloaded"), &text);
+            }
             if self.load.is_too_high() {
                 sleep(PARKING_INTERVAL).await;
             } else {

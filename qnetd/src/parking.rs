@@ -21,14 +21,14 @@ impl<T> Parking<T> {
         self.0.len()
     }
 
-    /// Adds connections, and closes those that have waited too long.
-    pub(crate) fn add(&mut self, connections: impl IntoIterator<Item = T>) {
+    /// Adds connections, and closes those that have waited too long. Returns how many it has closed.
+    pub(crate) fn add(&mut self, connections: impl IntoIterator<Item = T>) -> usize {
         let now = Instant::now();
         self.0.extend(connections.into_iter().map(|one| (now, one)));
         let expired = self
             .0
             .partition_point(|(since, _)| now - *since >= MAX_WAIT);
-        self.0.drain(..expired);
+        self.0.drain(..expired).count()
     }
 
     /// Removes the `count` newest connections.
@@ -50,7 +50,7 @@ mod tests {
         parking.add([3, 4, 5]);
         assert_eq!(parking.take_newest(2).collect::<Vec<_>>(), [4, 5]);
         tokio::time::advance(MAX_WAIT / 2).await;
-        parking.add([]);
+        assert_eq!(parking.add([]), 2);
         assert_eq!(parking.take_newest(9).collect::<Vec<_>>(), [3]);
     }
 }

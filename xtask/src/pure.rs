@@ -2,6 +2,7 @@
 
 use crate::files;
 use crate::run::{Outcome, fail_if_any};
+use crate::sizes::is_test;
 use crate::source::Source;
 use std::path::Path;
 
@@ -17,11 +18,11 @@ const DEPENDENCIES: [&str; 6] = [
     "thiserror",
 ];
 
-/// Parts of the standard library that reach the system.
+/// Parts of the standard library that reach the system. The traits of `std::io` alone do not.
 const IMPURE: [&str; 8] = [
     "std::env",
     "std::fs",
-    "std::io",
+    "std::io::std",
     "std::net::Tcp",
     "std::net::Udp",
     "std::os",
@@ -46,7 +47,10 @@ pub(crate) fn check(root: &Path) -> Outcome {
             }
         }
         let folder = root.join(name).join("src");
-        for file in files::rust_below(&folder)? {
+        for file in files::rust_below(&folder)?
+            .into_iter()
+            .filter(|file| !is_test(file))
+        {
             for used in Source::read(&folder.join(&file), "crate")?.uses_without_tests() {
                 if let Some(part) = IMPURE.iter().find(|part| used.path.contains(**part)) {
                     let (file, line) = (file.display(), used.line);

@@ -17,6 +17,7 @@ pub fn open_port(family: Family, port: u16) -> String {
   ufw: ufw allow from ADDRESS to any port {port} proto tcp
   nftables: nft insert rule inet filter input {ip} saddr ADDRESS tcp dport {port} accept
   iptables: {ip}tables -I INPUT -s ADDRESS -p tcp --dport {port} -j ACCEPT
+With nftables, replace \"inet filter input\" if your table and chain have other names.
 With nftables or iptables, also save the rules so that they survive a reboot"
     )
 }

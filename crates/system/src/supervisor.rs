@@ -66,7 +66,7 @@ impl Supervisor {
     }
 }
 
-/// Whether systemd manages this machine. [`sd_booted(3)`]
+/// Whether systemd manages this machine, by the test of `sd_booted(3)`.
 pub fn has_systemd() -> bool {
     Path::new("/run/systemd/system").is_dir()
 }

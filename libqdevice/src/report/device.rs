@@ -280,7 +280,7 @@ impl BackingServer {
             .is_some_and(|cause| cause != FailureCause::VoteReleased)
     }
 
-    /// Returns the cause of the last failure, unless it may be a stopped server or a broken network.
+    /// Returns the cause of the last failure, if it is known.
     pub fn failure_cause(&self) -> Option<FailureCause> {
         self.link.last_failure.as_ref()?.cause
     }

@@ -1,7 +1,6 @@
 //! The vote that an administrator forces with `corosync-qdevice-tool force-quorum`.
 
 use super::Moment;
-use super::take_over::STILL_JOINING;
 use crate::base::words::words;
 use crate::base::{Vote, VoteReason};
 use serde::{Deserialize, Serialize};
@@ -96,3 +95,7 @@ pub enum NoForce {
     )]
     ArbiterAnswers(String),
 }
+
+/// Reply to an order that a node cannot follow while it waits after `join`.
+pub(super) const STILL_JOINING: &str = "The device will not vote until all nodes have joined. Fix: run corosync-qdevice-tool \
+    join TOKEN on the other nodes. If they are powered off, run corosync-qdevice-tool join --take-over here";

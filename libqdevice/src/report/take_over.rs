@@ -1,5 +1,6 @@
 //! The permission to let the arbiters in corosync.conf count without the other nodes.
 
+use super::forced::STILL_JOINING;
 use super::{AgreementReport, AwaitedFor, DeviceReport};
 use crate::base::phrases::{nodes, sentence};
 use crate::base::{NodeId, escape_controls};
@@ -99,7 +100,3 @@ pub enum NoTakeOver {
     #[error("{STILL_JOINING}")]
     Joining,
 }
-
-/// Reply to an order that a node cannot follow while it waits after `join`.
-pub(super) const STILL_JOINING: &str = "The device will not vote until all nodes have joined. Fix: run corosync-qdevice-tool \
-    join TOKEN on the other nodes. If they are powered off, run corosync-qdevice-tool join --take-over here";

@@ -68,8 +68,11 @@ fn older_backup_takes_nothing_back() {
     host.run_ok(OURS.server, &["--backup", FILE]);
     host.tool_ok(&["certs", "revoke", "--yes", "c"]);
     let before = certificates(&host);
+    let directories = || host.run_ok("ls", &["/var/lib/corosync-qnetd"]);
+    let directories_before = directories();
     host.run_ok(OURS.server, &["--restore", FILE]);
     assert_eq!(certificates(&host), before);
+    assert_eq!(directories(), directories_before);
 }
 
 #[test]
@@ -96,7 +99,9 @@ fn advice_turns_plain_archive_into_backup() {
         return;
     };
     host.enrol(OURS, OURS, "c");
+    fs::write(host.path("large"), vec![0; 2 << 20]).unwrap();
     for (inside, content) in [
+        ("/", "etc/corosync/large etc/corosync/qnetd"),
         ("/", "etc/corosync/qdevice etc/corosync/qnetd"),
         ("/etc/corosync/qnetd/nssdb", "."),
     ] {

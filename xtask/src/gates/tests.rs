@@ -155,6 +155,7 @@ fn pure_crates_reject_the_system() {
     }
     for (bad, message) in [
         ("use std::{fmt, fs::File};", "std::fs"),
+        ("use std::io::stdout;", "std::io"),
         ("fn f() { std::thread::park(); }", "std::thread"),
     ] {
         trial.finds("crates/health/src/a.rs", "use std::fmt;", bad, message);

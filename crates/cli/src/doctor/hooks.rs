@@ -19,7 +19,7 @@ use std::path::Path;
 /// Lists the hooks in a directory that run, and those that do not. `tool` is the name of the
 /// daemon's tool.
 pub fn check_hooks(directory: &Path, tool: &str, socket: &Path) -> Vec<Finding> {
-    // Both daemons take the same request. A stopped one or the C version says nothing about its hooks.
+    // Both daemons take the same request. A stopped one says nothing about its hooks.
     let ask = || Source::at(socket).read(&QdeviceJson::Hooks.line()).ok();
     describe_hooks(directory, tool, ask)
 }

@@ -1,7 +1,7 @@
 //! Forecast: what each single failure of a cluster would lead to, and after how long.
 //!
-//! The judges of the server decide on a [`Simulation`](libqdevice::vote::Simulation). The times follow
-//! from the timeouts of corosync and from [`vote_times`](libqdevice::base::vote_times).
+//! The judges of the server decide on a [`Simulation`](libqdevice::vote::Simulation). The times
+//! follow from the timeouts of corosync and from [`vote_times`](libqdevice::base::vote_times).
 //!
 //! A node knows only its own side. The forecast assumes that the other members have the same
 //! settings and a fast link to the servers. It takes from votequorum whether they reach the

@@ -172,7 +172,12 @@ fn read(source: &Path, archive: &[u8]) -> Result<Files, Failure> {
 
 /// Returns the error for a file that is cut off, or is something else.
 pub fn incomplete() -> Failure {
-    Failure::failed("This file is not a complete backup of an arbiter")
+    Failure::from(Problem::by_hand(
+        "This file is not a complete backup of an arbiter",
+        "if it is an archive of /etc, unpack it in an empty directory, and run there: \
+         corosync-qnetd-certutil --database ./etc/corosync/qnetd/nssdb --backup qnetd.tar\n\
+         Then restore that new file",
+    ))
 }
 
 /// Returns the regular files. `None` if the archive is invalid or cut off.

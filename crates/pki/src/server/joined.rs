@@ -143,7 +143,7 @@ fn create_dir(path: &Path, owner: Owner) -> io::Result<()> {
 ///
 /// Fails if the target is outside the state directory. The user of the daemon can replace the link,
 /// and must not lead root to other directories.
-fn linked(path: &Path) -> io::Result<Option<PathBuf>> {
+pub(super) fn linked(path: &Path) -> io::Result<Option<PathBuf>> {
     match fs::read_link(path) {
         Ok(target) if target.parent() == Some(Path::new(STATE_DIR)) => Ok(Some(target)),
         Ok(target) => Err(io::Error::other(format!(

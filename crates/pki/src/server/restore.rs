@@ -7,7 +7,7 @@ use crate::server::archive::{self, Backup, Files};
 use crate::server::backup::{Stopped, check_usable};
 use crate::server::ca::existing_authority;
 use crate::server::database_dir::{self, is_ours, owner_of, server_dir};
-use crate::server::joined::{JoinedDir, make_for};
+use crate::server::joined::{JoinedDir, linked, make_for};
 use crate::server::merge::{Merged, merge};
 use crate::server::new_file::create;
 use crate::shared::failure::Failure;
@@ -52,14 +52,14 @@ pub fn restore(dir: &Path, backup: &Backup) -> Result<Restored, Failure> {
     match (unpacked.and_then(|()| compare_identity(&new, dir)), &locked) {
         (Ok(Present::Same), Some(locked)) => keep_identity(&new, locked).map(Restored::Merged),
         (Ok(_), _) => Ok(replace(&new, dir).map_err(|error| CertError::file(dir, error))?),
-        (Err(failure), _) => remove(&new).and(Err(failure)),
+        (Err(failure), _) => discard(&new).and(Err(failure)),
     }
 }
 
 /// Takes the news of the unpacked backup in `new`, and removes it.
 fn keep_identity(new: &Path, locked: &LockedDir) -> Result<Merged, Failure> {
     let merged = merge(new, locked);
-    remove(new)?;
+    discard(new)?;
     // Another machine may have given votes under this identity. The server ignores state that is
     // older than its database.
     let touched = File::open(locked.dir())
@@ -183,6 +183,15 @@ fn must_be_unused(dir: &Path, certificates: &str) -> Result<(), Failure> {
         clusters.join(", "),
         shell_word(&obstacle.to_string_lossy())
     )))
+}
+
+/// Removes a backup that this command has unpacked, with the directory to which it links.
+fn discard(new: &Path) -> Result<(), Failure> {
+    let link = new.join(JoinedDir::NAME);
+    if let Some(target) = linked(&link).map_err(|error| CertError::file(&link, error))? {
+        remove(&target)?;
+    }
+    remove(new)
 }
 
 fn remove(dir: &Path) -> Result<(), Failure> {
