@@ -5,6 +5,7 @@ use qdevice_pki::certs::Side;
 use qdevice_pki::server::archive::Backup;
 use qdevice_pki::server::backup::{self, secrecy_warning};
 use qdevice_pki::server::daemon::control;
+use qdevice_pki::server::host_files;
 use qdevice_pki::server::restore::{self, Restored};
 use qdevice_pki::server::revocation::fault_of_list;
 use qdevice_pki::shared::env::Env;
@@ -18,6 +19,7 @@ pub(crate) fn backup(env: &mut Env<'_>, file: &Path) -> Result<(), Failure> {
     prepare_output(file)?;
     backup::backup(&env.database(Side::Server), file, env.out)?;
     warn_of_invalid_list(env);
+    warn_of_missing_settings(env);
     env.print_error(secrecy_warning(file));
     Ok(())
 }
@@ -25,6 +27,7 @@ pub(crate) fn backup(env: &mut Env<'_>, file: &Path) -> Result<(), Failure> {
 pub(crate) fn relocate(env: &mut Env<'_>, file: &Path) -> Result<(), Failure> {
     prepare_output(file)?;
     let moved = backup::relocate(&env.database(Side::Server), file, env.out)?;
+    warn_of_missing_settings(env);
     env.print_error(moved.next_steps(file, "corosync-qnetd-certutil --restore"));
     Ok(())
 }
@@ -45,8 +48,11 @@ fn prepare_output(file: &Path) -> Result<(), Failure> {
 }
 
 pub(crate) fn restore(env: &mut Env<'_>, file: &Path) -> Result<(), Failure> {
-    let restored = restore::restore(&env.database(Side::Server), &Backup::read(file)?)?;
+    let (restored, settings) = restore::restore(&env.database(Side::Server), &Backup::read(file)?)?;
     warn_of_invalid_list(env);
+    for sentence in settings {
+        env.print(sentence);
+    }
     match restored {
         Restored::Merged(merged) => {
             env.print(format_args!("{merged} Start it: {}", control("start")));
@@ -63,7 +69,7 @@ pub(crate) fn restore(env: &mut Env<'_>, file: &Path) -> Result<(), Failure> {
                 );
             }
             env.print(format_args!(
-                "This arbiter now has the identity from the backup, but not the old arbiter's options, such as -s req.\n\
+                "This arbiter now has the identity from the backup.\n\
                  Two arbiters must never run under the same name or address, because both halves of a cluster could get the \
                  vote.\n\
                  Start it: {}\n\
@@ -73,6 +79,12 @@ pub(crate) fn restore(env: &mut Env<'_>, file: &Path) -> Result<(), Failure> {
         }
     }
     Ok(())
+}
+
+fn warn_of_missing_settings(env: &mut Env<'_>) {
+    for warning in host_files::left_out(&env.database(Side::Server)) {
+        env.print_error(warning);
+    }
 }
 
 fn warn_of_invalid_list(env: &mut Env<'_>) {

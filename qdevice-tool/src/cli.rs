@@ -7,6 +7,7 @@ use clap::Subcommand;
 use qdevice_cli::change::ChangeOptions;
 use qdevice_cli::cli::Commands;
 use qdevice_cli::command_line::Operation;
+use qdevice_cli::history::HistoryOptions;
 use qdevice_cli::metrics::MetricsOptions;
 use qdevice_cli::table::TableOption;
 use qdevice_cli::tool::Tool;
@@ -29,8 +30,8 @@ pub(crate) enum Command {
     Forecast,
     /// Explain whether this node has the vote and why
     Explain,
-    /// Show recent vote changes
-    History(TableOption),
+    /// Show what has happened on this node, and when
+    History(HistoryOptions),
     /// Show the last run of the heuristics commands
     Heuristics(TableOption),
     /// Show the votes and flags that votequorum reports

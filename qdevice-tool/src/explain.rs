@@ -73,7 +73,7 @@ fn backing_server(server: &BackingServer) -> String {
 }
 
 /// Lists the changes of a node's vote.
-pub(super) fn history(changes: &[VoteChange]) -> String {
+fn history(changes: &[VoteChange]) -> String {
     if changes.is_empty() {
         return "The vote has not changed yet.\n".to_owned();
     }

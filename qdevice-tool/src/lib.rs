@@ -62,7 +62,7 @@ fn execute(command: Command, context: &Context, votequorum: Votequorum) -> Exit 
         Command::Doctor => doctor::run(&context.socket, format, votequorum),
         Command::Forecast => forecast::run(context, votequorum),
         Command::Explain => reports::explain(context),
-        Command::History(table) => reports::history(context, table.layout()),
+        Command::History(options) => reports::history(context, options),
         Command::Heuristics(table) => reports::heuristics(context, table.layout()),
         Command::Quorum => quorum::run(tool, votequorum, format),
         Command::Watch => reports::watch(context),

@@ -3,15 +3,21 @@
 use crate::doctor::{self, Purpose};
 use crate::site::Votequorum;
 use crate::{explain, metrics, table};
+use libqdevice::client::QdeviceSettings;
 use libqdevice::report::DeviceReport;
 use qdevice_cli::cli::Context;
+use qdevice_cli::history::{DAEMON_TIME, HistoryOptions, Timeline};
 use qdevice_cli::metrics::{Metrics, MetricsOptions};
 use qdevice_cli::screen::Screen;
 use qdevice_cli::table::Layout;
 use qdevice_cli::tool::Exit;
 use qdevice_cli::watch::Watch;
+use qdevice_health::events;
 use qdevice_system::Format;
 use qdevice_system::answer::{Failed, Source, TextRequest};
+use qdevice_system::daemon_options::{self, DaemonOptions};
+use qdevice_system::deadline;
+use qdevice_system::history::HistoryFile;
 use qdevice_system::ipc::{Command, QdeviceJson};
 
 pub(crate) fn device(context: &Context, votequorum: Votequorum) -> Exit {
@@ -25,11 +31,20 @@ pub(crate) fn explain(context: &Context) -> Exit {
     show_status(context, |report, _| explain::device(report))
 }
 
-pub(crate) fn history(context: &Context, layout: Layout) -> Exit {
-    show_status(context, |report, screen| match layout {
-        Layout::Sentences => explain::history(&report.history),
-        Layout::Table => screen.paint(&table::history(&report.history, screen.width)),
-    })
+pub(crate) fn history(context: &Context, options: HistoryOptions) -> Exit {
+    if options.layout() == Layout::Table {
+        return show_status(context, |report, screen| {
+            screen.paint(&table::history(&report.history, screen.width))
+        });
+    }
+    let socket = daemon_options::qdevice_socket(&context.socket);
+    let daemon = Source::at(&socket);
+    let settings: QdeviceSettings = DaemonOptions::of(daemon, "corosync-qdevice").settings();
+    let file = HistoryFile::beside(&settings.server_file, events::Source::Qdevice);
+    let mut timeline = Timeline::read(file.as_ref(), |head| Some(head.at_ms) >= options.since);
+    let report = deadline::within(DAEMON_TIME, || status(daemon)).ok();
+    timeline.end_with(report.as_ref().and_then(|it| it.history_gap.as_ref()));
+    timeline.print(context.format, report)
 }
 
 pub(crate) fn heuristics(context: &Context, layout: Layout) -> Exit {

@@ -2,6 +2,7 @@ use libqdevice::client::{ClientConfig, QdeviceSettings};
 use libqdevice::report::{DeviceReport, HealthLevel, NoForce};
 use qdevice_health::events::{DeviceEventBuilder, NodeProblems, Source, StoredAlarms};
 use qdevice_system::background_file::{BackgroundFile, HEALTH};
+use qdevice_system::history::{HistoryFile, Recorder};
 use qdevice_system::notify;
 use tokio::sync::oneshot;
 
@@ -15,7 +16,9 @@ pub(crate) fn start(
     settings: &QdeviceSettings,
 ) -> (EventPublisher, BackgroundFile<StoredAlarms<NodeProblems>>) {
     let builder = DeviceEventBuilder::new(config.cluster_name.clone(), config.node, &config.names);
-    let mut publisher = EventPublisher::new(Source::Qdevice, builder);
+    let history = HistoryFile::beside(&settings.server_file, Source::Qdevice);
+    let mut publisher =
+        EventPublisher::new(Source::Qdevice, builder).with_history(Recorder::start(history));
     let (file, stored) = BackgroundFile::open(
         &settings.server_file,
         HEALTH,

@@ -6,6 +6,7 @@ use qdevice_health::events::NodeHealth;
 use qdevice_health::judgement::Health;
 use qdevice_health::judgement::judge;
 use qdevice_system::clock::{self, heading, wall_moment};
+use qdevice_system::history::Recorder;
 use qdevice_system::ipc::{QdeviceJson, QdeviceRequest, Reply};
 use qdevice_system::ipc_server::Then;
 use std::fmt::Write as _;
@@ -25,6 +26,7 @@ pub(crate) struct State<'a> {
     pub(crate) is_ring_stalled: bool,
     pub(crate) health: &'a NodeHealth,
     pub(crate) is_unplanned_restart: bool,
+    pub(crate) history: &'a Recorder,
 }
 
 /// Answer to a request.
@@ -132,6 +134,7 @@ pub(crate) fn report(state: State<'_>) -> DeviceReport {
     report.unstable = state.health.unstable().cloned().map(Into::into);
     report.shut_down = state.health.shut_down().to_vec();
     report.unplanned_restart = state.is_unplanned_restart;
+    report.history_gap = state.history.gap();
     if let Some(storage) = &mut report.storage {
         state.server_file.clone_into(&mut storage.file);
         if storage.failing.contains(&report.node) {

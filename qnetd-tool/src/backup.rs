@@ -1,4 +1,4 @@
-//! The commands `backup` and `restore`: the keys and certificates of this server in one file.
+//! The commands `backup` and `restore`: the keys, certificates and settings of this server in one file.
 
 use crate::installed::{Installed, QNETD};
 use anyhow::{Result, bail};
@@ -8,7 +8,8 @@ use libqdevice::report::ClusterList;
 use qdevice_cli::change::{self, Change, ChangeOptions};
 use qdevice_cli::cli::Context;
 use qdevice_cli::tool::Exit;
-use qdevice_pki::{Restored, secrecy_warning};
+use qdevice_pki::server::host_files::database_of;
+use qdevice_pki::{Restored, ServerCertificates, secrecy_warning};
 use qdevice_system::ipc::QnetdJson;
 use qdevice_system::problem::Problem;
 use qdevice_system::supervisor::{Supervisor, engine};
@@ -69,6 +70,7 @@ pub(crate) fn backup(context: &Context, options: &BackupOptions) -> Exit {
         };
         if written.is_some() {
             server.check_revocations(change);
+            warn_of_missing_settings(&server, change);
             change.note(&secrecy_warning(file));
         }
         Ok(())
@@ -84,18 +86,26 @@ fn relocate(server: &Installed, change: &mut Change, file: &Path) -> Result<()> 
         file.display()
     );
     if let Some(moved) = change.step(&action, || server.certificates.relocate(file))? {
+        warn_of_missing_settings(server, change);
         change.note(&moved.next_steps(file, "corosync-qnetd-tool restore"));
     }
     Ok(())
 }
 
+fn warn_of_missing_settings(server: &Installed, change: &mut Change) {
+    for warning in server.certificates.left_out() {
+        change.note(&warning);
+    }
+}
+
 pub(crate) fn restore(context: &Context, options: &RestoreOptions) -> Exit {
     change::run(context, "restore", options.change, |change| {
-        restore_file(&Installed::find(context)?, change, &options.file)
+        restore_file(context, change, &options.file)
     })
 }
 
-fn restore_file(server: &Installed, change: &mut Change, file: &Path) -> Result<()> {
+fn restore_file(context: &Context, change: &mut Change, file: &Path) -> Result<()> {
+    let server = &Installed::find(context)?;
     let was_running = server.is_running();
     let has_nodes = was_running && has_plain_nodes(server)?;
     let supervisor = Supervisor::find();
@@ -107,7 +117,9 @@ fn restore_file(server: &Installed, change: &mut Change, file: &Path) -> Result<
             format!("on the host, run {stop} && {} {restore}; {start}", engine())
         ));
     }
-    let backup = server.certificates.check_restore(file)?;
+    let backup = ServerCertificates::read_backup(file)?;
+    let server = &Installed::with_database(context, database_of(&backup).as_deref())?;
+    server.certificates.check_restore(&backup)?;
     let danger = "If this arbiter takes over the name or address of the one that was backed up, the original must stay off. \
         Otherwise both halves of a cluster can get a vote.";
     if has_nodes || server.has_left_clusters() || server.may_have_nodes()? {
@@ -124,13 +136,19 @@ fn restore_file(server: &Installed, change: &mut Change, file: &Path) -> Result<
     }
     let action = format!("Restore the identity from {}", file.display());
     let restored = change.step(&action, || server.certificates.restore(&backup));
+    if let Ok(Some((_, settings))) = &restored {
+        for sentence in settings {
+            change.note(sentence);
+        }
+    }
     // A server that has run also runs after a failure.
     if was_running || restored.is_ok() && QNETD.is_enabled()? {
-        server.start(change)?;
+        // The restored options may name another socket.
+        Installed::find(context)?.start(change)?;
     } else if restored.is_ok() {
         change.note("corosync-qnetd is not enabled at boot on this machine, so you need to start it manually.");
     }
-    match restored? {
+    match restored?.map(|(database, _)| database) {
         Some(Restored::Merged(merged)) => change.note(&merged.to_string()),
         Some(Restored::Replaced { old: Some(old) }) => change.note(&format!(
             "The previous database has been moved to {}.",
@@ -140,8 +158,8 @@ fn restore_file(server: &Installed, change: &mut Change, file: &Path) -> Result<
     }
     server.check_revocations(change);
     change.note(
-        "The backup does not include hooks or options such as -s req. If the nodes are not configured with this arbiter's \
-         address yet, run corosync-qdevice-tool arbiters set on every node, listing the addresses of all arbiters.",
+        "If the nodes are not configured with this arbiter's address yet, run \
+         corosync-qdevice-tool arbiters set on every node, listing the addresses of all arbiters.",
     );
     Ok(())
 }

@@ -340,6 +340,10 @@ fn revoke(server: &Installed, change: &mut Change, options: &RevokeOptions) -> R
         for line in revoked.lines().iter().chain(&warnings) {
             change.note(line);
         }
+        change.note(
+            "Restoring an earlier backup on a new machine would undo this revocation. Make a new \
+             one with corosync-qnetd-tool backup FILE",
+        );
     }
     server.check_revocations(change);
     if server.uses_database {

@@ -7,8 +7,8 @@ use clap::{Args, Subcommand};
 use qdevice_cli::change::ChangeOptions;
 use qdevice_cli::cli::Commands;
 use qdevice_cli::command_line::Operation;
+use qdevice_cli::history::HistoryOptions;
 use qdevice_cli::metrics::MetricsOptions;
-use qdevice_cli::table::TableOption;
 use qdevice_cli::tool::Tool;
 use qdevice_system::answer::TextRequest;
 use qdevice_system::deadline::TimeoutOption;
@@ -51,6 +51,8 @@ pub(crate) enum Command {
     },
     /// Diagnose problems with the arbiter and suggest fixes
     Doctor,
+    /// List all known clusters, when they were last seen, and their versions
+    Clusters,
     /// List the connected nodes with their rings and votes
     Nodes {
         /// Show only the nodes of this cluster
@@ -62,12 +64,13 @@ pub(crate) enum Command {
         #[command(flatten)]
         cluster: OneCluster,
     },
-    /// Show the latest decisions
+    /// Show what has happened to one cluster or to all, and when
+    #[command(mut_arg("cluster", |arg| arg.help("Show only this cluster")))]
     History {
         #[command(flatten)]
         cluster: OneCluster,
         #[command(flatten)]
-        table: TableOption,
+        options: HistoryOptions,
     },
     /// Predict who gets the vote after a split
     WhatIf {
@@ -93,9 +96,9 @@ pub(crate) enum Command {
     Token(TokenCommand),
     /// List, renew or revoke certificates
     Certs(CertsOptions),
-    /// Back up the arbiter's keys and certificates to a file
+    /// Back up the arbiter's keys, certificates and settings to a file
     Backup(BackupOptions),
-    /// Restore the keys and certificates from a backup
+    /// Restore the keys, certificates and settings from a backup
     Restore(RestoreOptions),
     /// Stop waiting for offline nodes after replacing an arbiter
     TakeOver {

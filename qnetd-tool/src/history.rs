@@ -1,53 +1,69 @@
-//! Lists decisions with their inputs and the votes that were sent.
+//! The command `history`: the events of one cluster, or of all.
 
-use libqdevice::base::NodeNames;
-use libqdevice::report::{Decision, History, Input, Told};
-use qdevice_cli::words;
+use crate::installed::QNETD;
+use crate::reports;
+use libqdevice::report::{History, ServerReport};
+use libqdevice::server::QnetdSettings;
+use qdevice_cli::cli::Context;
+use qdevice_cli::history::{DAEMON_TIME, HistoryOptions, Timeline};
+use qdevice_cli::table::Layout;
+use qdevice_cli::tool::Exit;
+use qdevice_health::events;
+use qdevice_system::answer::{Failed, Source};
+use qdevice_system::daemon_options::{self, DaemonOptions};
+use qdevice_system::deadline;
+use qdevice_system::history::HistoryFile;
+use qdevice_system::ipc::QnetdJson;
+use std::ffi::OsString;
+use std::fs::File;
 
-/// Lists the decisions about a cluster.
-pub(super) fn of_cluster(names: &NodeNames, history: &History) -> String {
-    if history.decisions.is_empty() {
-        return format!(
-            "No decisions have been made for cluster \"{}\" yet.\n",
-            history.cluster
-        );
+pub(crate) fn run(
+    context: &Context,
+    cluster: Option<OsString>,
+    options: HistoryOptions,
+) -> Result<Exit, Failed> {
+    if options.layout() == Layout::Table {
+        return reports::decisions(context, cluster);
     }
-    let decisions = history.decisions.iter();
-    decisions.map(|one| decision(names, one)).collect()
+    let socket = daemon_options::qnetd_socket(&context.socket);
+    let daemon = Source::at(&socket);
+    let settings: QnetdSettings = DaemonOptions::of(daemon, QNETD.0).settings();
+    let file = HistoryFile::beside(&settings.state_file, events::Source::Qnetd);
+    let wanted = cluster.clone().map(|it| reports::name_of(it).to_string());
+    let mut has_events = false;
+    let mut timeline = Timeline::read(file.as_ref(), |head| {
+        let is_relevant = match (&wanted, &head.cluster) {
+            (None, _) => true,
+            (Some(wanted), Some(own)) => {
+                has_events |= wanted == own;
+                wanted == own
+            }
+            // The daemon's own events concern every cluster.
+            (Some(_), None) => head.event != "client-rejected",
+        };
+        is_relevant && Some(head.at_ms) >= options.since
+    });
+    let (status, decisions) = deadline::within(DAEMON_TIME, || ask(daemon, cluster));
+    let is_readable = file.is_some_and(|file| File::open(file.path()).is_ok());
+    let gap = status.as_ref().and_then(|it| it.history_gap.as_ref());
+    let is_complete = is_readable && gap.is_none();
+    if let (Some(name), false, None, true) = (wanted, has_events, &decisions, is_complete) {
+        return Err(Failed::Refused(format!(
+            "Cluster {name} is unknown. Run corosync-qnetd-tool clusters to list the names\n"
+        )));
+    }
+    timeline.end_with(gap);
+    Ok(timeline.print(context.format, decisions))
 }
 
-fn decision(names: &NodeNames, decision: &Decision) -> String {
-    let mut lines = vec![format!(
-        "{} #{}: {}; {}",
-        words::local(decision.at_ms),
-        decision.sequence,
-        words::trigger(names, decision.trigger, decision.node),
-        words::finding(names, &decision.finding)
-    )];
-    lines.extend(decision.inputs.iter().map(|one| input(names, one)));
-    lines.extend(decision.told.iter().map(|one| sent(names, one)));
-    lines.join("\n") + "\n"
-}
-
-fn input(names: &NodeNames, input: &Input) -> String {
-    let membership = if input.membership.is_empty() {
-        "no membership yet".to_owned()
-    } else {
-        format!("nodes {}", names.list(&*input.membership))
-    };
-    format!(
-        "    {} reports {membership} in ring {}, {}",
-        names.phrase(input.node),
-        input.ring,
-        words::heuristics(input.heuristics)
-    )
-}
-
-fn sent(names: &NodeNames, sent: &Told) -> String {
-    format!(
-        "    sent to {} for ring {}: {}",
-        names.phrase(sent.node),
-        sent.ring,
-        words::vote(sent.vote)
-    )
+/// Reads the status of a running daemon, and its decisions about the named or the only cluster.
+fn ask(daemon: Source<'_>, cluster: Option<OsString>) -> (Option<ServerReport>, Option<History>) {
+    let status: Option<ServerReport> = daemon.ask(&QnetdJson::Status).ok();
+    // The list of thousands of clusters would take long.
+    if cluster.is_none() && status.as_ref().is_none_or(|status| status.clusters != 1) {
+        return (status, None);
+    }
+    let name = reports::named_or_only(daemon, cluster);
+    let decisions = name.and_then(|name| daemon.ask(&QnetdJson::History(name)));
+    (status, decisions.ok())
 }

@@ -1,15 +1,19 @@
 //! The server as it is installed on this machine, whether or not it runs.
 
 use anyhow::{Context as _, Result, bail};
-use libqdevice::server::{Memory, QnetdSettings};
+use libqdevice::base::ClusterName;
+use libqdevice::server::{Memory, QnetdSettings, StoredRegistry};
 use qdevice_cli::change::Change;
 use qdevice_cli::cli::Context;
 use qdevice_cli::service::Service;
+use qdevice_health::events;
 use qdevice_pki::certs::moved_database;
+use qdevice_pki::server::daemon::is_same_dir;
 use qdevice_pki::{Listener, ServerCertificates};
 use qdevice_system::answer::Source;
 use qdevice_system::daemon_options;
 use qdevice_system::daemon_options::DaemonOptions;
+use qdevice_system::history::{Head, HistoryFile};
 use qdevice_system::problem::Problem;
 use std::fs::{self, Permissions};
 use std::io::{self, ErrorKind};
@@ -47,8 +51,7 @@ impl Installed {
         let settings: QnetdSettings = options.settings();
         let used = PathBuf::from(settings.nss_db_dir);
         let dir = given.map_or_else(|| Ok(used.clone()), std::path::absolute)?;
-        let paths = (fs::canonicalize(&dir), fs::canonicalize(&used));
-        let uses_database = dir == used || matches!(paths, (Ok(one), Ok(other)) if one == other);
+        let uses_database = is_same_dir(&dir, &used);
         if dir
             .read_dir()
             .is_err_and(|error| error.kind() == ErrorKind::PermissionDenied)
@@ -96,6 +99,22 @@ impl Installed {
     pub(crate) fn has_left_clusters(&self) -> bool {
         let text = fs::read(&self.state_file).unwrap_or_default();
         Memory::from_text(&text).is_ok_and(|memory| memory.has_clusters())
+    }
+
+    /// Returns the clusters whose names the server protects.
+    pub(crate) fn registered_clusters(&self) -> Vec<ClusterName> {
+        let file = self.state_file.with_extension(StoredRegistry::EXTENSION);
+        // The daemon reports a file that it cannot use.
+        let registry = StoredRegistry::from_text(&fs::read(file).unwrap_or_default());
+        registry.map(|it| it.names()).unwrap_or_default()
+    }
+
+    /// Passes the events in the history to `visit`. The command `history` reports any faults.
+    pub(crate) fn read_history(&self, mut visit: impl FnMut(&Head<'_>)) {
+        let file = HistoryFile::beside(&self.state_file.to_string_lossy(), events::Source::Qnetd);
+        if let Some(file) = file {
+            let _ = file.read(|head, _| visit(head));
+        }
     }
 
     /// Creates the directory above the database if it is missing, as the package does. A new

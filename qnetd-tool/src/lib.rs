@@ -4,6 +4,7 @@ mod alarms;
 mod backup;
 mod certs;
 mod cli;
+mod clusters;
 mod command_line;
 mod doctor;
 mod explain;
@@ -52,9 +53,8 @@ fn execute(command: Command, context: &Context) -> Result<Exit, Failed> {
         Command::Nodes { cluster } => reports::nodes(context, cluster)?,
         Command::Doctor => doctor::run(&context.socket, context.format),
         Command::Explain { cluster } => reports::explain(context, cluster.name())?,
-        Command::History { cluster, table } => {
-            reports::history(context, cluster.name(), table.layout())?
-        }
+        Command::History { cluster, options } => history::run(context, cluster.name(), options)?,
+        Command::Clusters => clusters::run(context),
         Command::WhatIf {
             partitions,
             without,
@@ -89,5 +89,8 @@ const WITHOUT_DAEMON: &str = "All clusters will lose this arbiter, and any parti
 #[cfg(feature = "schema")]
 pub fn schemas(generator: &mut schemars::SchemaGenerator) -> Vec<(&'static str, schemars::Schema)> {
     use schemars::JsonSchema as _;
-    vec![("qnetd-summary", status::Summary::json_schema(generator))]
+    vec![
+        ("qnetd-summary", status::Summary::json_schema(generator)),
+        ("qnetd-clusters", clusters::Report::json_schema(generator)),
+    ]
 }

@@ -1,12 +1,11 @@
 //! The commands that ask the daemon for a report and print it.
 
-use crate::{explain, history, metrics, table, watch};
+use crate::{explain, metrics, table, watch};
 use libqdevice::base::{ClusterName, NodeNames};
 use libqdevice::report::{ClusterList, ClusterReport};
 use qdevice_cli::cli::Context;
 use qdevice_cli::metrics::{Metrics, MetricsOptions};
 use qdevice_cli::screen::Screen;
-use qdevice_cli::table::Layout;
 use qdevice_cli::tool::{Exit, print};
 use qdevice_cli::watch::Watch;
 use qdevice_system::Format;
@@ -52,21 +51,14 @@ pub(crate) fn explain(context: &Context, cluster: Option<OsString>) -> Result<Ex
     })
 }
 
-pub(crate) fn history(
-    context: &Context,
-    cluster: Option<OsString>,
-    layout: Layout,
-) -> Result<Exit, Failed> {
+pub(crate) fn decisions(context: &Context, cluster: Option<OsString>) -> Result<Exit, Failed> {
     let daemon = context.daemon();
     let name = named_or_only(daemon, cluster)?;
     let request = QnetdJson::History(name.clone());
     report(context, &request, |screen| {
         let history = daemon.ask(&request)?;
         let names = node_names(daemon, &name)?;
-        Ok(match layout {
-            Layout::Sentences => history::of_cluster(&names, &history),
-            Layout::Table => screen.paint(&table::history(&names, &history, screen.width)),
-        })
+        Ok(screen.paint(&table::history(&names, &history, screen.width)))
     })
 }
 
@@ -139,7 +131,10 @@ pub(crate) fn name_of(cluster: OsString) -> ClusterName {
 }
 
 /// Returns the cluster that the command line names, or else the only connected one.
-fn named_or_only(daemon: Source<'_>, given: Option<OsString>) -> Result<ClusterName, Failed> {
+pub(crate) fn named_or_only(
+    daemon: Source<'_>,
+    given: Option<OsString>,
+) -> Result<ClusterName, Failed> {
     if let Some(cluster) = given {
         return Ok(name_of(cluster));
     }

@@ -1,8 +1,11 @@
 use crate::failures::Failures;
 use libqdevice::base::{Facts, Level, Time};
 use libqdevice::report::Certificate;
-use libqdevice::server::{Event, Notice, Server};
-use qdevice_health::events::{self, ClusterHealth, EventKind, RejectionLimit, server_events};
+use libqdevice::server::{Event, Notice, QnetdSettings, Server};
+use qdevice_health::events::{
+    self, ClusterHealth, EventKind, RejectionLimit, Source, server_events,
+};
+use qdevice_system::history::{HistoryFile, Recorder};
 use qdevice_system::log::tell_of;
 use qdevice_system::notify;
 
@@ -14,6 +17,13 @@ pub(crate) type EventPublisher = notify::EventPublisher<RejectionLimit>;
 /// event.
 pub(crate) type HubRequest =
     Box<dyn FnOnce(&Server, &[Certificate], &Failures, &ClusterHealth) -> Option<Event> + Send>;
+
+/// Creates the publisher, and records the start in the history.
+pub(crate) fn start(settings: &QnetdSettings) -> EventPublisher {
+    let history = HistoryFile::beside(&settings.state_file, Source::Qnetd);
+    EventPublisher::new(Source::Qnetd, RejectionLimit::default())
+        .with_history(Recorder::start(history))
+}
 
 /// Publishes the events caused by a notice of the server.
 pub(crate) fn publish(

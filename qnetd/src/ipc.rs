@@ -4,6 +4,7 @@ use libqdevice::report::{Certificate, ClusterReport, History};
 use libqdevice::server::{Cursor, NoTakeOver, Server, list_text, status_text};
 use qdevice_health::events::ClusterHealth;
 use qdevice_system::clock::{self, heading, wall_moment};
+use qdevice_system::history::Recorder;
 use qdevice_system::ipc::{Piece, QnetdJson, QnetdRequest, Reply, SendMode};
 use qdevice_system::ipc_server::Then;
 
@@ -22,6 +23,7 @@ pub(crate) struct Query<'a> {
     pub(crate) failures: &'a Failures,
     pub(crate) health: &'a ClusterHealth,
     pub(crate) is_unplanned_restart: bool,
+    pub(crate) history: &'a Recorder,
 }
 
 /// Answer to a query.
@@ -128,6 +130,7 @@ fn answer_in_json(server: &Server, request: QnetdJson, query: Query<'_>) -> Answ
             report.certificates = query.certificates.to_vec();
             report.failures = query.failures.all();
             report.unplanned_restart = query.is_unplanned_restart;
+            report.history_gap = query.history.gap();
             report.lost_clusters = query.health.lost(clock::now(), report.heading.at_ms);
             report.unstable_clusters = query.health.unstable();
             Reply::json(&report)
@@ -255,6 +258,7 @@ mod tests {
             failures: &Failures::default(),
             health: &ClusterHealth::default(),
             is_unplanned_restart: false,
+            history: &Recorder::default(),
         };
         answer(server, query)
     }

@@ -1,6 +1,6 @@
 #[cfg(feature = "dbus")]
 use crate::dbus;
-use crate::event_publisher::{EventPublisher, HubRequest};
+use crate::event_publisher::{self, EventPublisher, HubRequest};
 use crate::handshakes::HandshakePool;
 use crate::hub::Hub;
 use crate::identity;
@@ -11,7 +11,6 @@ use crate::main_loop::MainLoop;
 use crate::state::{self, StateFile};
 use libqdevice::base::{Handover, Level};
 use libqdevice::server::{Server, ServerConfig};
-use qdevice_health::events::{RejectionLimit, Source};
 use qdevice_pki::certs::{CertError, Side, moved_database, with_database};
 use qdevice_pki::tls::{Follower, with_remedy};
 use qdevice_system::clock::{self, Alarm};
@@ -168,7 +167,7 @@ fn serve(cli: &Cli, readiness: &mut Option<Readiness>) -> Result<(), Fatal> {
             .map(HandshakePool::load)
             .unwrap_or_default();
         let listener = Listener::serve(listener, load).map_err(crit("Can't serve clients"))?;
-        let event_publisher = EventPublisher::new(Source::Qnetd, RejectionLimit::default());
+        let event_publisher = event_publisher::start(settings);
         let (requests, hub_requests, certificate_events) = Requests::new();
         let hooks = publish_events(cli, &event_publisher, hub_requests);
         let (join_results, join_notices) = mpsc::channel(JOIN_NOTICES);

@@ -18,6 +18,7 @@ pub mod firewall;
 mod format;
 pub mod framed;
 mod help;
+pub mod history;
 pub mod ipc;
 pub mod ipc_client;
 pub mod ipc_server;

@@ -44,7 +44,7 @@ fn read_text(path: &Path) -> io::Result<Vec<u8>> {
 }
 
 /// Renames a file to the first free name of `PATH.unused-1`, `PATH.unused-2` and so on.
-fn set_aside(path: &Path) -> io::Result<PathBuf> {
+pub(crate) fn set_aside(path: &Path) -> io::Result<PathBuf> {
     let mut number = 1;
     loop {
         let name = with_suffix(path, &format!(".unused-{number}"));

@@ -178,6 +178,8 @@ words! {
         CaNotPublished = "ca-not-published";
         /// The list of revoked certificates has invalid lines.
         RevocationList = "revocation-list";
+        /// The last backup lacks a revocation.
+        BackupOutdated = "backup-outdated";
         /// The user that the arbiter runs as cannot read the private keys or the tokens.
         KeysUnreadable = "keys-unreadable";
         /// Every user on the arbiter host can read the private keys.

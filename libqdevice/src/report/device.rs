@@ -1,7 +1,7 @@
 use super::ReportedFinding;
 use super::ReportedHealth;
 use super::heuristics::HeuristicsReport;
-use super::{Certificate, ConfiguredNode, ForcedReport, Heading, Moment};
+use super::{Certificate, ConfiguredNode, ForcedReport, Heading, HistoryGap, Moment};
 use crate::base::words::words;
 use crate::base::{
     AboutNode, Algorithm, Millis, NodeId, NodeNames, NodeState, Protection, RingId, TieBreaker,
@@ -31,6 +31,9 @@ pub struct DeviceReport {
     /// Whether the previous process of the daemon has ended without a clean stop.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub unplanned_restart: bool,
+    /// The latest events, if they are missing from the history.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub history_gap: Option<HistoryGap>,
     /// Time after which votequorum discards the vote if the device does not renew it.
     pub timeout_ms: u64,
     /// How long votequorum waits for the vote of the device after a membership change.

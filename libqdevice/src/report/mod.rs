@@ -14,6 +14,7 @@ mod forced;
 mod heading;
 mod health;
 mod heuristics;
+mod history_gap;
 mod hooks;
 mod quorum;
 mod server;
@@ -32,6 +33,7 @@ pub use forced::{ForcedEnd, ForcedReport, ForcedState, NoForce};
 pub use heading::{Heading, Moment, SCHEMA};
 pub use health::{HealthLevel, HealthState, ReportedFinding, ReportedHealth, Severity};
 pub use heuristics::{CommandEnd, CommandResult, HeuristicsMode, HeuristicsReport, HeuristicsRun};
+pub use history_gap::HistoryGap;
 pub use hooks::{HookReport, HookRun, HooksReport};
 pub use quorum::{QuorumView, VoterReport};
 pub use server::{

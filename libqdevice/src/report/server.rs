@@ -1,4 +1,4 @@
-use super::{Heading, LostCluster, Moment, UnstableCluster};
+use super::{Heading, HistoryGap, LostCluster, Moment, UnstableCluster};
 use crate::base::{
     AboutNode, Algorithm, ClusterName, Heuristics, NodeId, NodeName, NodeNames, Protection, RingId,
     TieBreaker, TlsSupport, Vote,
@@ -42,6 +42,9 @@ pub struct ServerReport {
     /// Whether the previous process of the daemon has ended without a clean stop.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub unplanned_restart: bool,
+    /// The latest events, if they are missing from the history.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub history_gap: Option<HistoryGap>,
     /// Clusters with a problem that keeps returning.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unstable_clusters: Vec<UnstableCluster>,
@@ -172,6 +175,10 @@ pub struct NodeReport {
     /// Name of the node. Missing if the node did not send it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub name: Option<NodeName>,
+    /// Version of the node's daemon. `C` stands for any C version, and `4.0.0-rc.10 or older` for
+    /// our releases that do not send theirs.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub version: Option<String>,
     /// Peer address: `address:port`.
     pub address: String,
     pub protection: Protection,

@@ -171,10 +171,10 @@ impl Registry {
     }
 
     pub(super) fn from_stored(stored: StoredRegistry) -> Self {
-        let entries = stored.clusters.into_iter().map(|stored| {
-            let name = ClusterName::of_text(&stored.name, stored.name_hex.as_deref());
-            (name, stored.entry)
-        });
+        let entries = stored
+            .clusters
+            .into_iter()
+            .map(|stored| (stored.cluster(), stored.entry));
         Self {
             entries: entries.collect(),
             ..Self::default()
@@ -217,7 +217,20 @@ struct StoredEntry {
     entry: Entry,
 }
 
+impl StoredEntry {
+    fn cluster(&self) -> ClusterName {
+        ClusterName::of_text(&self.name, self.name_hex.as_deref())
+    }
+}
+
 impl StoredRegistry {
+    /// Extension of the file, which replaces that of the state file.
+    pub const EXTENSION: &str = "clusters";
+
+    pub fn names(&self) -> Vec<ClusterName> {
+        self.clusters.iter().map(StoredEntry::cluster).collect()
+    }
+
     /// Parses the contents of the file.
     pub fn from_text(text: &[u8]) -> Result<Self, StoredFault> {
         parse_stored(text, &[VERSION])

@@ -1,8 +1,8 @@
 //! The JSON schema of the tools' output, from the types of the reports.
 
 use libqdevice::report::{
-    ClusterList, DeviceReport, HeuristicsRun, History, Moment, QuorumView, SCHEMA, ServerReport,
-    WhatIf,
+    ClusterList, DeviceReport, Heading, HeuristicsRun, History, Moment, QuorumView, SCHEMA,
+    ServerReport, WhatIf,
 };
 use qdevice_health::events::{self, Source};
 use qdevice_health::forecast::Forecast;
@@ -32,6 +32,21 @@ struct Line {
     event: String,
 }
 
+/// The fields that every event of `history --json` has. Most events are those of `watch`.
+#[derive(JsonSchema)]
+#[schemars(extend("additionalProperties" = true))]
+#[expect(dead_code, reason = "it only describes the output")]
+struct StoredEvent {
+    at_ms: Moment,
+    /// Name of the event. `events-missed` marks a gap in the history.
+    event: String,
+    /// An English sentence whose wording may change.
+    sentence: String,
+}
+
+/// The reports to which `history --json` adds its events.
+const WITH_EVENTS: [&str; 3] = ["qnetd-history", "qdevice-status", "history"];
+
 pub(crate) fn text() -> String {
     let generator = &mut SchemaSettings::draft2020_12()
         .for_serialize()
@@ -43,12 +58,17 @@ pub(crate) fn text() -> String {
         corosync_qdevice_tool::schemas(generator),
     ];
     let event = Line::json_schema(generator);
+    let mut events = generator.subschema_for::<Vec<StoredEvent>>().to_value();
+    events["description"] = json!("The events, oldest first. Only `history --json` has them.");
     let mut definitions = generator.take_definitions(true);
     let mut all = Vec::new();
     for (name, report) in reports.concat() {
         let mut report = report.to_value();
         report["properties"]["report"] = json!({"const": name});
         report["properties"]["schema"] = json!({"const": SCHEMA});
+        if WITH_EVENTS.contains(&name) {
+            report["properties"]["events"] = events.clone();
+        }
         definitions.insert(name.to_owned(), report);
         all.push(name);
     }
@@ -74,6 +94,7 @@ fn of_daemons(generator: &mut SchemaGenerator) -> Vec<(&'static str, Schema)> {
         ("qnetd-status", ServerReport::json_schema(generator)),
         ("qnetd-list", ClusterList::json_schema(generator)),
         ("qnetd-history", History::json_schema(generator)),
+        ("history", Heading::json_schema(generator)),
         ("qnetd-what-if", WhatIf::json_schema(generator)),
         ("qdevice-status", DeviceReport::json_schema(generator)),
         ("qdevice-heuristics", HeuristicsRun::json_schema(generator)),

@@ -6,6 +6,7 @@ use crate::site::Votequorum;
 use libqdevice::base::Algorithm;
 use qdevice_cli::change::{self, Change, ChangeOptions};
 use qdevice_cli::cli::Context;
+use qdevice_cli::service::Service;
 use qdevice_cli::tool::Exit;
 use qdevice_pki::read_token;
 
@@ -84,6 +85,19 @@ pub(crate) fn end_wait_for_nodes(
 
 pub(crate) fn remove(context: &Context, votequorum: Votequorum, options: ChangeOptions) -> Exit {
     change::run(context, "remove", options, |change| {
-        procedure::run(context, votequorum, change, Wish::Remove, None)
+        procedure::run(context, votequorum, change, Wish::Remove, None)?;
+        if METRICS_TIMER.is_active().unwrap_or(false) {
+            change.note(&format!(
+                "The metrics timer is still running, and will report the device as down. To stop \
+                 that, run: systemctl disable --now {} && rm -f {METRICS_FILE}",
+                METRICS_TIMER.0
+            ));
+        }
+        Ok(())
     })
 }
+
+const METRICS_TIMER: Service = Service("corosync-qdevice-textfile.timer");
+
+/// Output of the timer, which the exporter would keep publishing.
+const METRICS_FILE: &str = "/var/lib/prometheus/node-exporter/corosync-qdevice.prom";

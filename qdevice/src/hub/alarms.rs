@@ -110,6 +110,7 @@ impl<C: Corosync> Hub<'_, C> {
     pub(super) async fn record_stop(&mut self) {
         self.is_stopping = true;
         disk_work::begin_stop();
+        self.event_publisher.history_mut().stop();
         self.store_alarms();
         let _ = timeout(USUAL_WRITE, disk_work::finish()).await;
     }

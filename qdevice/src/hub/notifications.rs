@@ -21,8 +21,10 @@ impl<C: Corosync> Hub<'_, C> {
             CorosyncEvent::Votequorum(running) => FromCorosync::Votequorum(running),
             CorosyncEvent::WaitsForAll(is_waiting) => FromCorosync::WaitsForAll(is_waiting),
             CorosyncEvent::Membership { ring, nodes } => {
-                self.event_publisher
-                    .publish(|builder, events| builder.membership(ring, &nodes, events));
+                self.event_publisher.publish(|builder, events| {
+                    builder.learn_names(&self.node.config().names);
+                    builder.membership(ring, &nodes, events);
+                });
                 self.node.set_diskless_sbd(sbd::runs_without_disk());
                 self.node.set_proxmox(proxmox::is_running());
                 FromCorosync::Membership { ring, nodes }

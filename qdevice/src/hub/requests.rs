@@ -7,7 +7,7 @@ use crate::service_manager::feed_watchdog;
 use libqdevice::client::{Event, vote_text};
 use libqdevice::report::HeuristicsMode;
 use qdevice_corosync::Corosync;
-use qdevice_health::events::{NodeHealth, Source};
+use qdevice_health::events::{EventKind, NodeHealth, Source};
 use qdevice_health::judgement::Health;
 use qdevice_system::clock;
 use qdevice_system::ipc::Reply;
@@ -44,6 +44,7 @@ impl<C: Corosync> Hub<'_, C> {
             is_ring_stalled: self.is_ring_stalled,
             health: self.event_publisher.builder().node_health(),
             is_unplanned_restart: self.event_publisher.is_unplanned_restart(),
+            history: self.event_publisher.history(),
         }
     }
 
@@ -120,7 +121,7 @@ impl<C: Corosync> Hub<'_, C> {
                 question.answer(Reply::done(), Then::Close);
             }
             Answer::TakeOver => {
-                tell!(Notice, "An administrator requested a takeover");
+                self.report_take_over();
                 question.answer(Reply::done(), Then::Close);
                 return self.handle(Event::TakeOver).await;
             }
@@ -129,7 +130,7 @@ impl<C: Corosync> Hub<'_, C> {
                 return self.handle(Event::ForceQuorum).await;
             }
             Answer::TakeOverAttached => {
-                tell!(Notice, "An administrator requested a takeover");
+                self.report_take_over();
                 self.take_over_order = attach(question);
                 return self.handle(Event::TakeOver).await;
             }
@@ -139,6 +140,13 @@ impl<C: Corosync> Hub<'_, C> {
             }
         }
         None
+    }
+
+    fn report_take_over(&mut self) {
+        tell!(Notice, "An administrator requested a takeover");
+        let builder = self.event_publisher.builder();
+        let event = builder.of_node(EventKind::TakeOverRequested);
+        self.event_publisher.history_mut().record(&event);
     }
 }
 

@@ -48,7 +48,8 @@ impl Hub {
         self.is_health_unsaved.then(|| next.unwrap_or_default())
     }
 
-    /// Starts the final write of the health file, which records that the server stopped cleanly.
+    /// Starts the final write of the health file, which records that the server stopped cleanly,
+    /// and that of the history.
     ///
     /// The file is removed from the hub and returned to the caller. This keeps the hub from
     /// starting another write, which could block the process from exiting.
@@ -56,6 +57,7 @@ impl Hub {
         &mut self,
     ) -> Option<BackgroundFile<StoredAlarms<KnownClusters>>> {
         disk_work::begin_stop();
+        self.event_publisher.history_mut().stop();
         let file = self.health_file.take()?;
         if self.health_saved_at.is_some() || self.is_health_unsaved || self.health.take_changed() {
             file.save(self.stored_alarms().stopped());

@@ -17,7 +17,7 @@ use libqdevice::base::Time;
 use libqdevice::report::Certificate;
 use libqdevice::server::{Action, Event, PeerId, QnetdSettings, Server, StoredRegistry};
 use libqdevice::wire::{Malformed, Message, SendFault};
-use qdevice_health::events::{ClusterHealth, KnownClusters, Source, StoredAlarms};
+use qdevice_health::events::{self, ClusterHealth, EventKind, KnownClusters, Source, StoredAlarms};
 use qdevice_system::background_file::BackgroundFile;
 use qdevice_system::clock;
 use qdevice_system::ipc::Reply;
@@ -195,6 +195,7 @@ impl Hub {
             failures: &self.failures,
             health: &self.health,
             is_unplanned_restart: self.event_publisher.is_unplanned_restart(),
+            history: self.event_publisher.history(),
         };
         match ipc::answer(&self.server, query) {
             Answer::Reply(reply, then) => question.answer(reply, then),
@@ -207,6 +208,10 @@ impl Hub {
             Answer::TestHooks => hooks.test(Source::Qnetd, question),
             Answer::Forget(cluster) => question.answer(self.forget(&cluster), Then::Close),
             Answer::TakeOver(cluster) => {
+                self.event_publisher.history_mut().record(&events::Event {
+                    cluster: Some(cluster.clone()),
+                    ..EventKind::TakeOverRequested.into()
+                });
                 self.handle(Event::TakeOver(cluster));
                 question.answer(Reply::done(), Then::Close);
             }

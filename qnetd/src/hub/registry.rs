@@ -55,7 +55,7 @@ impl Hub {
 }
 
 const REGISTRY: Purpose = Purpose {
-    extension: "clusters",
+    extension: StoredRegistry::EXTENSION,
     if_unread: "Until the nodes of a cluster have connected, other clients can use its name",
     if_unwritten: "After a restart, other clients can use the name of a cluster until its nodes have connected",
 };

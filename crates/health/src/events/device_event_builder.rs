@@ -1,8 +1,8 @@
 use super::health::{NodeHealth, Troubles};
 use super::{Event, EventKind, NO_VOTE};
 use libqdevice::base::{
-    Change, ClusterName, Heuristics, NodeId, NodeList, NodeName, NodeNames, Quorate, RingId,
-    ServerLoss, Time, Vote, VoteReason,
+    Change, ClusterName, Heuristics, NodeId, NodeList, NodeNames, Quorate, RingId, ServerLoss,
+    Time, Vote, VoteReason,
 };
 use libqdevice::client::Notice;
 use libqdevice::report::{DeviceReport, ForcedEnd, ForcedState, HealthLevel};
@@ -14,7 +14,7 @@ use std::mem::{replace, take};
 pub struct DeviceEventBuilder {
     cluster: ClusterName,
     node: NodeId,
-    node_name: Option<NodeName>,
+    names: NodeNames,
     /// Whether the last event about the server was [`EventKind::ServerConnected`].
     is_connected: bool,
     /// Words of the last events.
@@ -33,7 +33,7 @@ impl DeviceEventBuilder {
         Self {
             cluster,
             node,
-            node_name: names.unique(node).cloned(),
+            names: names.clone(),
             is_connected: false,
             vote: NO_VOTE,
             heuristics: Heuristics::Undefined.word(),
@@ -42,6 +42,11 @@ impl DeviceEventBuilder {
             reported_unavailable: false,
             health: NodeHealth::default(),
         }
+    }
+
+    /// Adds the names of nodes that a reload of corosync.conf has introduced.
+    pub fn learn_names(&mut self, names: &NodeNames) {
+        self.names.update(names);
     }
 
     /// Whether the node counts as connected.
@@ -226,7 +231,8 @@ impl DeviceEventBuilder {
         Event {
             cluster: Some(self.cluster.clone()),
             node: Some(self.node),
-            node_name: self.node_name.clone(),
+            node_name: self.names.unique(self.node).cloned(),
+            names: self.names.clone(),
             ..event.into()
         }
     }

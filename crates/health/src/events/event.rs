@@ -1,7 +1,8 @@
 use super::health::Course;
 use crate::Problem;
 use libqdevice::base::{
-    AboutNode, Algorithm, Change, ClusterName, NodeId, NodeName, Protection, RingId, TieBreaker,
+    AboutNode, Algorithm, Change, ClusterName, NodeId, NodeName, NodeNames, Protection, RingId,
+    TieBreaker,
 };
 use serde::{Serialize, Serializer};
 use std::collections::BTreeSet;
@@ -24,6 +25,9 @@ pub struct Event {
     /// Name of this node, if it is known.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub node_name: Option<NodeName>,
+    /// Names of the cluster's nodes, for the sentence.
+    #[serde(skip)]
+    pub names: NodeNames,
     /// Words for the old and the new value, if the event reports a change.
     #[serde(flatten)]
     pub change: Option<Change<&'static str>>,
@@ -142,6 +146,16 @@ pub enum EventKind {
     HookTest,
     /// The daemon has started, and its previous process had not stopped cleanly.
     UnplannedRestart,
+    /// The daemon has started. Only the history has this event and the following ones.
+    DaemonStarted { version: &'static str },
+    /// The daemon has been told to stop.
+    DaemonStopped,
+    /// An administrator has requested a takeover.
+    TakeOverRequested,
+    /// A program on the arbiter host has signed a certificate, which the text describes.
+    CertificateSigned,
+    /// A program on the arbiter host has revoked a certificate, which the text describes.
+    CertificateRevoked,
 }
 
 impl From<EventKind> for Event {
@@ -152,6 +166,7 @@ impl From<EventKind> for Event {
             cluster: None,
             node: None,
             node_name: None,
+            names: NodeNames::default(),
             change: None,
             reason: None,
             alarm: None,

@@ -6,6 +6,7 @@
 mod device_event_builder;
 mod event;
 mod health;
+mod history_filter;
 mod mail;
 mod record;
 mod sentence;
@@ -16,6 +17,7 @@ pub use event::{Alarm, Event, EventKind};
 pub use health::{
     ClusterHealth, KnownClusters, NodeHealth, NodeProblems, Troubles, UnknownCluster,
 };
+pub use history_filter::HistoryFilter;
 pub use mail::{Delivery, Errand, Mail, Outbox, StoredAlarms};
 pub use record::{Record, SCHEMA, Source};
 pub use server_events::{RejectionLimit, server_events};

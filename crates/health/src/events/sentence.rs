@@ -2,11 +2,12 @@
 
 use super::{Event, EventKind};
 use libqdevice::base::phrases::with_port;
-use libqdevice::base::{NodeNames, Vote, VoteReason};
+use libqdevice::base::{Vote, VoteReason};
 use libqdevice::report::HealthLevel;
 use std::fmt;
 
 impl fmt::Display for Event {
+    #[expect(clippy::too_many_lines, reason = "one arm for each event")]
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         // A field that an event does not have is empty here, and its sentence does not use it.
         let cluster = self
@@ -32,7 +33,11 @@ impl fmt::Display for Event {
                 write!(f, "{first} {}", vote_text(new))?;
                 // If there is a winner, the reason describes its partition.
                 if let Some(winner) = winners.first() {
-                    write!(f, ". The partition with node {winner} wins")?;
+                    write!(
+                        f,
+                        ". The partition with {} wins",
+                        self.names.phrase(*winner)
+                    )?;
                 }
                 write!(f, ", because {}", reason_text(reason))
             }
@@ -68,11 +73,11 @@ impl fmt::Display for Event {
                 "Node {host} at {address} has joined cluster {cluster} with a token"
             ),
             EventKind::MembershipReported { ring, membership } => {
-                let nodes = NodeNames::default().list(membership);
+                let nodes = self.names.list(membership);
                 write!(f, "{first} is in ring {ring} with nodes {nodes}")
             }
             EventKind::ConfigurationReported { configured, .. } => {
-                let nodes = NodeNames::default().list(configured);
+                let nodes = self.names.list(configured);
                 write!(f, "{first} is configured with nodes {nodes}")
             }
             EventKind::QuorumReported { quorum } => write!(f, "{first} is {quorum}"),
@@ -109,6 +114,16 @@ impl fmt::Display for Event {
                 write!(f, "Cluster {cluster}{}: {text}", level_text(new))
             }
             EventKind::UnplannedRestart => f.write_str(UNPLANNED_RESTART),
+            EventKind::DaemonStarted { version } => {
+                write!(f, "This daemon has started (version {version})")
+            }
+            EventKind::DaemonStopped => f.write_str("This daemon has been told to stop"),
+            EventKind::TakeOverRequested => write!(
+                f,
+                "An administrator has requested a takeover of cluster {cluster}"
+            ),
+            EventKind::CertificateSigned => write!(f, "Signed {text}"),
+            EventKind::CertificateRevoked => write!(f, "Revoked {text}"),
             EventKind::HookTest => f.write_str("An administrator is testing the hooks"),
         }
     }

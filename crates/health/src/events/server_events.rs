@@ -170,6 +170,7 @@ fn of_node(client: &ClientInfo, kind: EventKind) -> Event {
     Event {
         node: client.node,
         node_name: client.name().cloned(),
+        names: client.names.clone(),
         ..of_cluster(client, kind)
     }
 }

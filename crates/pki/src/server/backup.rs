@@ -1,7 +1,8 @@
 //! Writes the identity of the server to one file.
 //!
 //! The file is a tar archive with the certificate database, the list of revoked certificates and
-//! the certificates of all clusters and nodes. It does not contain the tokens.
+//! the certificates of all clusters and nodes, and the [settings](host_files). It contains neither
+//! the tokens nor saved votes.
 
 use crate::certs::{
     AUTHORITY_FILE, CertError, Database, DenyList, Identity, LockedDir, MOVED_SUFFIX,
@@ -11,7 +12,9 @@ use crate::server::archive::{self, Backup, Files};
 use crate::server::ca::existing_authority;
 use crate::server::daemon::control;
 use crate::server::database_dir::{self, FILES, is_ours, server_dir};
+use crate::server::host_files::{self, HostFiles};
 use crate::server::joined::JoinedDir;
+use crate::server::last_backup::LastBackup;
 use crate::server::new_file::{NewFile, create};
 use crate::shared::failure::Failure;
 use crate::shared::files::{lock, names_in};
@@ -34,14 +37,17 @@ use std::time::Duration;
 pub(super) fn check_backup(dir: &Path, file: &Path) -> Result<(), Failure> {
     Database::existing_files(dir)?;
     check_target(file)?;
-    check_space(file, pack(&lock(dir)?)?.len())
+    check_space(file, pack(&lock(dir)?, dir)?.len())
 }
 
 /// Writes the backup to a new file, or to `out` if that is `-`. The server can keep running.
 pub fn backup(dir: &Path, file: &Path, out: &mut dyn Write) -> Result<(), Failure> {
     Database::existing_files(dir)?;
-    let archive = pack(&lock(dir)?)?;
-    write_new(file, out, &archive)
+    let record = LastBackup::of(dir);
+    let archive = pack(&lock(dir)?, dir)?;
+    write_new(file, out, &archive)?;
+    record.store(dir);
+    Ok(())
 }
 
 /// Whether a file is a backup of this server that has nothing more than the server.
@@ -96,8 +102,11 @@ fn revocations(files: &Files) -> BTreeSet<&[u8]> {
 
 /// Replaces an earlier backup atomically.
 pub(super) fn replace_backup(dir: &Path, file: &Path) -> Result<(), Failure> {
-    let written = NewFile::write(file, &pack(&lock(dir)?)?).and_then(NewFile::replace);
-    Ok(written.map_err(|error| CertError::file(file, error))?)
+    let record = LastBackup::of(dir);
+    let written = NewFile::write(file, &pack(&lock(dir)?, dir)?).and_then(NewFile::replace);
+    written.map_err(|error| CertError::file(file, error))?;
+    record.store(dir);
+    Ok(())
 }
 
 /// Returns the warning that belongs to every backup.
@@ -215,12 +224,12 @@ pub fn relocate(dir: &Path, file: &Path, out: &mut dyn Write) -> Result<Moved, F
         // The earlier run may have been killed between two files.
         database_dir::take_out(dir, &disabled).map_err(failed)?;
         stop_server(server, server_dir(dir))?;
-        write_new(file, out, &pack(&lock(&disabled)?)?)?;
+        write_new(file, out, &pack(&lock(&disabled)?, dir)?)?;
         return Ok(moved);
     }
     let locked = lock(dir)?;
     // With a damaged database, the server would not start again, neither here nor there.
-    let archive = pack(&locked)?;
+    let archive = pack(&locked, dir)?;
     check_space(file, archive.len())?;
     if !moved.was_running {
         // A server that this program cannot reach may run nevertheless.
@@ -256,17 +265,23 @@ pub fn relocate(dir: &Path, file: &Path, out: &mut dyn Write) -> Result<Moved, F
 
 /// Packs the files of a locked database directory into an archive. Fails if `--restore` would
 /// refuse it.
-fn pack(locked: &LockedDir) -> Result<Vec<u8>, Failure> {
+///
+/// `usual_dir` is the place of the database before an interrupted move.
+fn pack(locked: &LockedDir, usual_dir: &Path) -> Result<Vec<u8>, Failure> {
     locked.roll_back()?;
     let dir = locked.dir();
-    let files = read_files(dir)?;
+    let mut files = read_files(dir)?;
     check_usable(dir)?;
     // Other programs do not know our lock.
     if read_files(dir)? != files {
         let dir = dir.to_owned();
         return Err(CertError::ChangedMeanwhile { dir }.into());
     }
-    Ok(archive::write(&files).map_err(|error| CertError::file(dir, error))?)
+    let failed = |error| CertError::file(dir, error);
+    if let Some(settings) = HostFiles::read(usual_dir).pack().map_err(failed)? {
+        files.insert(host_files::ARCHIVE.into(), settings);
+    }
+    Ok(archive::write(&files).map_err(failed)?)
 }
 
 /// Reads the files to back up.

@@ -5,12 +5,13 @@ use crate::certs::{
     Bundle, CLUSTER_NICKNAME, CertError, CertifiedName, KeyKind, Request, Side, generate_key,
 };
 use crate::server::ca::existing_authority;
+use crate::server::daemon::record_signing;
 use crate::server::database_dir::owner_of;
 use crate::server::joined::JoinedDir;
+use crate::server::tokens::valid_certificates;
 use crate::shared::env::Env;
 use crate::shared::failure::Failure;
 use crate::shared::files::lock;
-use crate::shared::inventory::of_cluster;
 use openssl::base64::encode_block;
 use openssl::x509::X509Ref;
 use qdevice_system::secret_output;
@@ -23,7 +24,7 @@ pub fn print(env: &mut Env<'_>, name: CertifiedName) -> Result<(), Failure> {
     let key = generate_key(KeyKind::default())?;
     let request = Request::new(&name, &key)?;
     let locked = lock(&dir)?;
-    if !of_cluster(&dir, name.as_str())?.is_empty() {
+    if !valid_certificates(&dir, name.as_str())?.is_empty() {
         env.print_error(format_args!(
             "Warning: cluster \"{name}\" is already enrolled. Use this text only for nodes of the same cluster: \
              two clusters must not share a name"
@@ -46,7 +47,9 @@ pub fn print(env: &mut Env<'_>, name: CertifiedName) -> Result<(), Failure> {
         Failure::failed(format!(
             "Cannot write the output: {error}. Delete the incomplete text, and run this command again"
         ))
-    })
+    })?;
+    record_signing(&dir, name.as_str());
+    Ok(())
 }
 
 /// Returns the shell script that enrols a node.

@@ -3,6 +3,7 @@ use crate::certs::{
     FileOwner, Identity, KeyKind, LockedDir, Request, SERVER_NICKNAME, Side, Staging, Stored,
     certificate_der, fingerprint, generate_key, parse_certificate, text_and_pem,
 };
+use crate::server::daemon::record_signing;
 use crate::shared::env::Env;
 use crate::shared::failure::{Deferred, Failure};
 use crate::shared::files::{Owner, apply_umask, lock, must_exist, read_as};
@@ -107,6 +108,7 @@ pub fn sign(
     let authority = after_certificates_of(request.name(), &dir, authority)?;
     let certificate = authority.certify_cluster(&request, Utc::now())?;
     file.write(&certificate)?;
+    record_signing(&dir, request.name().as_str());
     let stored = file.path();
     env.print(format_args!("Certificate stored in {}", stored.display()));
     Ok(())

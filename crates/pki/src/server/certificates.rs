@@ -8,7 +8,7 @@ use crate::server::restore::{self, Restored};
 use crate::server::revocation::{self, Revocation, Revoked};
 use crate::server::token_address::Listener;
 use crate::server::tokens::{self, Issued, TokenRequest};
-use crate::server::{bundle, ca, check};
+use crate::server::{bundle, ca, check, host_files};
 use crate::shared::env::Env;
 use crate::shared::failure::Failure;
 use crate::shared::findings::Findings;
@@ -79,6 +79,15 @@ impl ServerCertificates {
     /// Whether the server has signed a certificate for any cluster.
     pub fn has_clusters(&self) -> Result<bool> {
         inventory::has_clusters(&self.dir).map_err(error)
+    }
+
+    /// Returns the clusters for which the server has signed certificates, and whether any of these
+    /// has not been revoked.
+    pub fn clusters(&self) -> Result<BTreeMap<String, bool>> {
+        if !self.exist() {
+            return Ok(BTreeMap::new());
+        }
+        inventory::clusters(&self.dir).map_err(error)
     }
 
     /// Returns the certificates that belong to one node each, with its name.
@@ -188,6 +197,11 @@ impl ServerCertificates {
         backup::backup(&self.dir, file, &mut io::sink()).map_err(error)
     }
 
+    /// Returns a warning for each file with settings that a backup lacks.
+    pub fn left_out(&self) -> Vec<String> {
+        host_files::left_out(&self.dir)
+    }
+
     /// Whether a file is an earlier backup of this server.
     pub fn is_own_backup(&self, file: &Path) -> bool {
         backup::is_own_backup(&self.dir, file)
@@ -207,16 +221,18 @@ impl ServerCertificates {
         backup::relocate(&self.dir, file, &mut io::sink()).map_err(error)
     }
 
-    /// Reads a backup, and checks it for [`restore`](Self::restore). The server may still run. `-`
-    /// stands for the standard input.
-    pub fn check_restore(&self, file: &Path) -> Result<Backup> {
-        let backup = Backup::read(file).map_err(error)?;
-        restore::check(&self.dir, &backup).map_err(error)?;
-        Ok(backup)
+    /// Reads a backup. `-` stands for the standard input.
+    pub fn read_backup(file: &Path) -> Result<Backup> {
+        Backup::read(file).map_err(error)
     }
 
-    /// Restores a backup. The server must be stopped.
-    pub fn restore(&self, backup: &Backup) -> Result<Restored> {
+    /// Checks a backup for [`restore`](Self::restore). The server may still run.
+    pub fn check_restore(&self, backup: &Backup) -> Result<()> {
+        restore::check(&self.dir, backup).map_err(error)
+    }
+
+    /// Restores a backup, and says what it has done with the settings. The server must be stopped.
+    pub fn restore(&self, backup: &Backup) -> Result<(Restored, Vec<String>)> {
         restore::restore(&self.dir, backup).map_err(error)
     }
 }

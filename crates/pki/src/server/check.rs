@@ -4,6 +4,7 @@ use crate::certs::{
     new_authority_command, parse_certificate, read_deny_list, renewal_command,
 };
 use crate::server::ca::existing_authority;
+use crate::server::last_backup::LastBackup;
 use crate::server::superseded;
 use crate::shared::check::{
     CLOCK, ON_A_NODE, check_chain, check_dates, check_policy, describe, load_identity, policy_fault,
@@ -147,6 +148,14 @@ fn check_deny_list(dir: &Path, identity: &Identity, findings: &mut Findings) {
                 1 => "1 certificate is revoked".to_owned(),
                 _ => format!("{count} certificates are revoked"),
             });
+            if LastBackup::is_outdated(dir, &list) {
+                findings.warning(
+                    Code::BackupOutdated,
+                    "A certificate has been revoked since the last backup, so restoring that \
+                     backup would undo the revocation",
+                    "corosync-qnetd-tool backup FILE",
+                );
+            }
             if let Some(fault) = list.fault(&file) {
                 findings.error(
                     Code::RevocationList,

@@ -4,22 +4,25 @@ use crate::shared::failure::Failure;
 use libqdevice::base::Protection;
 use libqdevice::report::ClusterList;
 use libqdevice::server::QnetdSettings;
+use qdevice_health::events::{self, Event, EventKind};
 use qdevice_system::answer::Source;
 use qdevice_system::daemon_options;
 use qdevice_system::daemon_options::DaemonOptions;
+use qdevice_system::history::HistoryFile;
 use qdevice_system::ipc::QnetdJson;
 use qdevice_system::problem::Problem;
 use qdevice_system::supervisor::Supervisor;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-const NAME: &str = "corosync-qnetd";
+pub(super) const NAME: &str = "corosync-qnetd";
 
 /// corosync-qnetd as it runs, or as its unit would start it.
 #[derive(Debug)]
 pub struct Daemon {
     socket: PathBuf,
     pub database: PathBuf,
+    pub(super) settings: QnetdSettings,
 }
 
 impl Daemon {
@@ -30,7 +33,8 @@ impl Daemon {
         let settings: QnetdSettings = options.settings();
         Self {
             socket,
-            database: settings.nss_db_dir.into(),
+            database: settings.nss_db_dir.clone().into(),
+            settings,
         }
     }
 
@@ -40,9 +44,42 @@ impl Daemon {
 
     /// Whether the daemon has its database in `dir`, possibly by another path.
     pub fn uses(&self, dir: &Path) -> bool {
-        let paths = (fs::canonicalize(dir), fs::canonicalize(&self.database));
-        dir == self.database || matches!(paths, (Ok(one), Ok(other)) if one == other)
+        is_same_dir(dir, &self.database)
     }
+}
+
+pub fn is_same_dir(one: &Path, other: &Path) -> bool {
+    let paths = (fs::canonicalize(one), fs::canonicalize(other));
+    one == other || matches!(paths, (Ok(one), Ok(other)) if one == other)
+}
+
+/// Adds an event about certificates to the daemon's history, if `dir` is its database. There is one
+/// event for each cluster name and description in `certificates`.
+///
+/// A failure costs only history, so it is ignored.
+pub(super) fn record(dir: &Path, kind: &EventKind, certificates: &[(Option<&str>, &str)]) {
+    let daemon = Daemon::find();
+    let file = HistoryFile::beside(&daemon.settings.state_file, events::Source::Qnetd);
+    let (Some(file), true) = (file, daemon.uses(dir)) else {
+        return;
+    };
+    for (cluster, what) in certificates {
+        let _ = file.add(&Event {
+            cluster: cluster.map(Into::into),
+            text: Some((*what).to_owned()),
+            ..kind.clone().into()
+        });
+    }
+}
+
+/// Records in the daemon's history that a cluster has got a certificate for all its nodes.
+pub(super) fn record_signing(dir: &Path, cluster: &str) {
+    let what = format!("a certificate for cluster \"{cluster}\"");
+    record(
+        dir,
+        &EventKind::CertificateSigned,
+        &[(Some(cluster), &what)],
+    );
 }
 
 /// Returns the command with which an administrator starts or stops the daemon.

@@ -40,7 +40,7 @@ impl fmt::Display for Merged {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("This arbiter already has the identity stored in the backup. ")?;
         if *self == Self::default() {
-            return f.write_str("Nothing was changed.");
+            return f.write_str("No certificates were changed.");
         }
         write!(
             f,

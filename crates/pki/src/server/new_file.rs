@@ -106,7 +106,7 @@ fn unnamed_beside(path: &Path) -> Option<File> {
     path_in_proc(&file).exists().then_some(file)
 }
 
-fn path_in_proc(file: &File) -> PathBuf {
+pub(super) fn path_in_proc(file: &File) -> PathBuf {
     format!("/proc/self/fd/{}", file.as_raw_fd()).into()
 }
 

@@ -5,6 +5,7 @@ use crate::certs::{
     SERVER_NICKNAME, Side, certified_names, generate_key, parse_certificate,
 };
 use crate::server::ca::{SignedFile, after_certificates_of, existing_authority};
+use crate::server::daemon::{record, record_signing};
 use crate::server::database_dir::server_dir;
 use crate::shared::check::policy_fault;
 use crate::shared::failure::Failure;
@@ -14,6 +15,7 @@ use crate::shared::option_values::cluster_name;
 use chrono::{Days, Utc};
 use libqdevice::base::shell_word;
 use openssl::x509::X509;
+use qdevice_health::events::EventKind;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
@@ -87,6 +89,7 @@ pub(super) fn renew_shared(
     let authority = after_certificates_of(&name, dir, authority)?;
     let certificate = authority.renew(&old, Profile::Cluster, Utc::now())?;
     file.write(&certificate)?;
+    record_signing(dir, name.as_str());
     Ok(Renewed {
         file: file.path(),
         end: date(Description::of(&certificate)?.end),
@@ -167,6 +170,8 @@ pub(super) fn renew_server(dir: &Path, days: Option<Days>) -> Result<String, Cer
         }
         database.import_certificate(&certificate, SERVER_NICKNAME)
     })?;
+    let what = (None, "a new certificate for the arbiter");
+    record(dir, &EventKind::CertificateSigned, &[what]);
     Ok(date(Description::of(&certificate)?.end))
 }
 

@@ -7,7 +7,9 @@ use crate::server::archive::{self, Backup, Files};
 use crate::server::backup::{Stopped, check_usable};
 use crate::server::ca::existing_authority;
 use crate::server::database_dir::{self, is_ours, owner_of, server_dir};
+use crate::server::host_files::{Existing, HostFiles};
 use crate::server::joined::{JoinedDir, linked, make_for};
+use crate::server::last_backup::LastBackup;
 use crate::server::merge::{Merged, merge};
 use crate::server::new_file::create;
 use crate::shared::failure::Failure;
@@ -42,16 +44,34 @@ pub fn check(dir: &Path, backup: &Backup) -> Result<(), Failure> {
     compare_identity(&trial, dir).map(drop)
 }
 
-/// Restores the identity of a server from a backup. The server must be stopped.
-pub fn restore(dir: &Path, backup: &Backup) -> Result<Restored, Failure> {
+/// Restores the identity and the settings of a server from a backup. The server must be stopped.
+///
+/// Also returns sentences about the settings. They come first, so that an interrupted restore can
+/// be repeated.
+pub fn restore(dir: &Path, backup: &Backup) -> Result<(Restored, Vec<String>), Failure> {
+    let settings = HostFiles::of(backup)?;
     let _stopped = Stopped::check(server_dir(dir))?;
     let locked = if dir.exists() { Some(lock(dir)?) } else { None };
     let new = database_dir::spare(dir, "new");
     remove(&new)?;
-    let unpacked = unpack(backup.files(), &new, dir, owner_of(dir));
-    match (unpacked.and_then(|()| compare_identity(&new, dir)), &locked) {
-        (Ok(Present::Same), Some(locked)) => keep_identity(&new, locked).map(Restored::Merged),
-        (Ok(_), _) => Ok(replace(&new, dir).map_err(|error| CertError::file(dir, error))?),
+    let prepare = || -> Result<_, Failure> {
+        unpack(backup.files(), &new, dir, owner_of(dir))?;
+        let present = compare_identity(&new, dir)?;
+        let existing = match present {
+            Present::Same => Existing::Keep,
+            Present::Replaceable => Existing::Replace,
+        };
+        Ok((present, settings.restore(dir, existing)?))
+    };
+    match (prepare(), &locked) {
+        (Ok((Present::Same, report)), Some(locked)) => {
+            Ok((Restored::Merged(keep_identity(&new, locked)?), report))
+        }
+        (Ok((_, report)), _) => {
+            let restored = replace(&new, dir).map_err(|error| CertError::file(dir, error))?;
+            LastBackup::of(dir).store(dir);
+            Ok((restored, report))
+        }
         (Err(failure), _) => discard(&new).and(Err(failure)),
     }
 }

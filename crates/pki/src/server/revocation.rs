@@ -5,6 +5,7 @@ use crate::certs::{
     Staging, issued_by, parse_certificate, read_deny_list, twin_fingerprint,
     twin_fingerprint_below,
 };
+use crate::server::daemon::record;
 use crate::server::tokens::{end_tokens, ended_text};
 use crate::shared::failure::Failure;
 use crate::shared::files::{lock, must_exist, read_as};
@@ -13,6 +14,7 @@ use crate::shared::option_values::cluster_name;
 use chrono::{DateTime, Utc};
 use libqdevice::base::{Fingerprint, shell_word};
 use libqdevice::report::ClusterList;
+use qdevice_health::events::EventKind;
 use qdevice_system::answer::Source;
 use qdevice_system::ipc::QnetdJson;
 use qdevice_system::problem::Problem;
@@ -74,6 +76,13 @@ pub struct Revoked {
 }
 
 impl Revoked {
+    /// Returns the cluster and the description of each certificate that was valid until now.
+    fn news(&self) -> Vec<(Option<&str>, &str)> {
+        let new = self.certificates.iter().filter(|(_, is_new)| *is_new);
+        new.map(|(one, _)| (one.clusters.first().map(String::as_str), one.what.as_str()))
+            .collect()
+    }
+
     /// Returns a line for each certificate, and for the tokens of each cluster.
     pub fn lines(&self) -> Vec<String> {
         let of_certificate = |(one, is_new): &(Selected, bool)| {
@@ -157,6 +166,7 @@ pub(super) fn revoke(dir: &Path, revocation: &Revocation) -> Result<Revoked, Fai
     let staging = locked.stage()?;
     if list != before {
         publish(&locked, &staging, &list)?;
+        record(dir, &EventKind::CertificateRevoked, &revoked.news());
     }
     if let Some(cluster) = revocation.cluster() {
         let names = other_spellings(cluster, &entries).into_iter();

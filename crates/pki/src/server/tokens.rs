@@ -7,7 +7,7 @@ use crate::server::joined::JoinedDir;
 use crate::server::token_address::{Listener, TokenAddress};
 use crate::shared::failure::Failure;
 use crate::shared::files::lock;
-use crate::shared::inventory::{date, of_cluster};
+use crate::shared::inventory::{Entry, Status, date, mark_revoked, of_cluster};
 use crate::shared::option_values::cluster_name;
 use chrono::Utc;
 use libqdevice::base::{host_text, shell_word};
@@ -56,10 +56,12 @@ impl TokenRequest {
         let Uniqueness::MustBeNew = self.uniqueness else {
             return Ok(());
         };
-        match nodes_of(dir, name)? {
-            Some(nodes) => Err(already_known(name, &nodes)),
-            None => Ok(()),
+        let valid = valid_certificates(dir, name.as_str())?;
+        if valid.is_empty() {
+            return Ok(());
         }
+        let nodes: Vec<String> = valid.into_iter().filter_map(|entry| entry.node).collect();
+        Err(already_known(name, &nodes))
     }
 }
 
@@ -167,19 +169,16 @@ fn check_readable(dir: &Path, daemon_user: Option<u32>) -> Result<(), Failure> {
 
 pub(super) fn is_enrolled(dir: &Path, cluster: &str) -> Result<bool, Failure> {
     Database::existing_files(dir)?;
-    Ok(nodes_of(dir, &cluster_name(cluster.as_ref())?)?.is_some())
+    let name = cluster_name(cluster.as_ref())?;
+    Ok(!of_cluster(dir, name.as_str())?.is_empty())
 }
 
-/// Returns the nodes that have joined a cluster. `None` if the server has signed no certificate for
-/// it.
-fn nodes_of(dir: &Path, name: &CertifiedName) -> Result<Option<Vec<String>>, CertError> {
-    let known = of_cluster(dir, name.as_str())?;
-    if known.is_empty() {
-        return Ok(None);
-    }
-    Ok(Some(
-        known.into_iter().filter_map(|entry| entry.node).collect(),
-    ))
+/// Returns the certificates of a cluster that have not been revoked.
+pub(super) fn valid_certificates(dir: &Path, cluster: &str) -> Result<Vec<Entry>, CertError> {
+    let mut entries = of_cluster(dir, cluster)?;
+    mark_revoked(dir, &mut entries)?;
+    entries.retain(|entry| entry.status != Status::Revoked);
+    Ok(entries)
 }
 
 /// Revokes all tokens of a cluster. Returns the number of tokens that were still valid.

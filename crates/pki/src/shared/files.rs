@@ -1,7 +1,7 @@
 use crate::certs::{CertError, FileOwner, LockedDir};
 use crate::shared::failure::Failure;
 use rustix::fs::{Mode, OFlags};
-use rustix::process::{geteuid, umask};
+use rustix::process::{getegid, geteuid, umask};
 use std::fs::{self, File};
 use std::io::{self, Read as _};
 use std::os::unix::fs::MetadataExt as _;
@@ -104,6 +104,11 @@ impl Owner {
     /// Returns the calling user.
     pub(crate) const fn caller() -> Self {
         Self(None)
+    }
+
+    /// Returns the ids of the user and the group.
+    pub(crate) fn ids(self) -> (u32, u32) {
+        self.0.unwrap_or((geteuid().as_raw(), getegid().as_raw()))
     }
 
     pub(crate) const fn with_mode(self, mode: u32) -> FileOwner {

@@ -209,6 +209,20 @@ pub(crate) fn of_cluster(dir: &Path, name: &str) -> Result<Vec<Entry>, CertError
     Ok(entries)
 }
 
+/// Returns the clusters for which this server has signed certificates, and whether any of these has
+/// not been revoked.
+pub(crate) fn clusters(dir: &Path) -> Result<BTreeMap<String, bool>, CertError> {
+    let mut entries = from_files(dir, &Filter::All, Utc::now())?;
+    mark_revoked(dir, &mut entries)?;
+    let mut clusters = BTreeMap::new();
+    for entry in entries {
+        for name in entry.clusters {
+            *clusters.entry(name).or_default() |= entry.status != Status::Revoked;
+        }
+    }
+    Ok(clusters)
+}
+
 /// Whether this server has signed a certificate for any cluster.
 pub(crate) fn has_clusters(dir: &Path) -> Result<bool, CertError> {
     for name in [files_of_clusters(dir)?, files_of_nodes(dir)?].concat() {

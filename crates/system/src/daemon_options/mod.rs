@@ -42,7 +42,7 @@ fn socket<S: Settings + Default>(given: &Path, name: &'static str, of: fn(S) -> 
 }
 
 /// Options of a daemon on this host.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct DaemonOptions(Vec<Given>);
 
 impl DaemonOptions {
@@ -67,6 +67,12 @@ impl DaemonOptions {
     /// Returns the options in the files that the unit reads.
     fn in_files(name: &'static str) -> Self {
         Self::of_words(OptionFiles::read(Path::new("/etc"), name).used())
+    }
+
+    /// Returns the options in the text of such a file. `None` if it does not set their variable.
+    pub fn in_text(text: &[u8], name: &str) -> Option<Self> {
+        let (_, value) = assignments(text, &variable_of(name)).pop()?;
+        Some(Self::of_words(&words(&value)))
     }
 
     /// Parses options without the name of the program.

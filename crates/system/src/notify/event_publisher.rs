@@ -1,5 +1,6 @@
 use super::Feed;
 use crate::clock;
+use crate::history::Recorder;
 use qdevice_health::events::{Event, Outbox, Source, StoredAlarms};
 use tokio::sync::mpsc::{self, Receiver, Sender};
 
@@ -9,6 +10,7 @@ pub struct EventPublisher<B> {
     builder: B,
     feed: Feed,
     outbox: Outbox,
+    history: Recorder,
     is_unplanned_restart: bool,
 }
 
@@ -22,8 +24,24 @@ impl<B> EventPublisher<B> {
             builder,
             feed,
             outbox: Outbox::new(source, now, clock::wall_moment(now)),
+            history: Recorder::default(),
             is_unplanned_restart: false,
         }
+    }
+
+    /// Also stores the events in the daemon's history.
+    #[must_use]
+    pub fn with_history(self, history: Recorder) -> Self {
+        Self { history, ..self }
+    }
+
+    pub const fn history(&self) -> &Recorder {
+        &self.history
+    }
+
+    /// Returns the history, for the events that no other reader gets.
+    pub const fn history_mut(&mut self) -> &mut Recorder {
+        &mut self.history
     }
 
     /// Continues with the mail of the previous process, and returns its problems.
@@ -72,6 +90,7 @@ impl<B> EventPublisher<B> {
             self.outbox
                 .note(clock::now(), &self.feed.next_record(event.clone()));
         }
+        self.history.record(&event);
         self.feed.publish(event);
     }
 

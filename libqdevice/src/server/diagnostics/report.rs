@@ -58,6 +58,7 @@ impl Server {
             failures: Vec::new(),
             lost_clusters: Vec::new(),
             unplanned_restart: false,
+            history_gap: None,
             unstable_clusters: Vec::new(),
         }
     }
@@ -215,7 +216,16 @@ impl Server {
             current_vote: shown.votes.current,
             may_cast: cluster.guard().holder(id).is_some(),
             joining: cluster.relay().is_joining(id),
+            version: Some(version_of(session)),
         })
+    }
+}
+
+fn version_of(session: &Session) -> String {
+    match session.profile() {
+        Some(profile) => profile.version.to_string(),
+        None if session.is_extended() => "4.0.0-rc.10 or older".to_owned(),
+        None => "C".to_owned(),
     }
 }
 

@@ -9,6 +9,7 @@ use zbus::zvariant::{Structure, StructureBuilder, Value};
 ///
 /// The last arguments are the sequence number and the details. Details always contain `time` in
 /// microseconds since 1970, UTC, and `text` if the event has one.
+#[expect(clippy::too_many_lines, reason = "one arm for each event")]
 pub fn signal(record: &Record) -> Option<(&'static str, Structure<'static>)> {
     let event = &record.event;
     let mut details = BTreeMap::from([("time", Value::from(record.at_ms.saturating_mul(1000)))]);
@@ -100,6 +101,11 @@ pub fn signal(record: &Record) -> Option<(&'static str, Structure<'static>)> {
         | EventKind::QuorumReported { .. }
         | EventKind::HealthReported
         | EventKind::UnplannedRestart
+        | EventKind::DaemonStarted { .. }
+        | EventKind::DaemonStopped
+        | EventKind::TakeOverRequested
+        | EventKind::CertificateSigned
+        | EventKind::CertificateRevoked
         | EventKind::HookTest => return None,
     };
     let last = [record.sequence.into(), Value::Dict(details.into())];

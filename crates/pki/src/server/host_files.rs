@@ -1,0 +1,362 @@
+//! The files beside the database that a backup needs in order to rebuild an arbiter: the options,
+//! the mail settings, the hooks and the registry of clusters.
+//!
+//! They form an archive of their own inside the backup, which earlier releases ignore. They belong
+//! to the daemon's database, so a backup of any other database does not have them.
+
+use crate::certs::CertError;
+use crate::server::archive::Backup;
+use crate::server::daemon::{Daemon, NAME, is_same_dir};
+use crate::server::database_dir::owner_of;
+use crate::server::new_file::path_in_proc;
+use crate::server::saved_file::{self, SavedFile, SavedFiles};
+use crate::shared::files::open_unlinked;
+use chrono::Utc;
+use libqdevice::server::{QnetdSettings, StoredRegistry};
+use qdevice_system::address::is_own_address;
+use qdevice_system::daemon_options::{DaemonOptions, options_file};
+use qdevice_system::os_error::Plain;
+use qdevice_system::supervisor::Supervisor;
+use rustix::fs::OFlags;
+use rustix::process::geteuid;
+use std::fs::{self, DirBuilder, File, Metadata};
+use std::io::{self, ErrorKind};
+use std::net::IpAddr;
+use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _, chown};
+use std::path::{Path, PathBuf};
+
+/// Name of the inner archive.
+pub(super) const ARCHIVE: &str = "settings.tar";
+
+const OPTIONS: &str = "options";
+const MAIL: &str = "mail";
+const CLUSTERS: &str = "clusters";
+/// Directory with the hooks, or the only hook if `event_hook` names a program.
+const HOOKS: &str = "hooks";
+
+const HOOK: &str = "the hook";
+
+const MAIL_FILE: &str = "/etc/corosync/qdevice-mail.conf";
+
+#[derive(Default)]
+pub(super) struct HostFiles {
+    files: SavedFiles,
+    /// Sentences about files that could not be read.
+    left_out: Vec<String>,
+}
+
+/// Treatment of a file that differs from the one in the backup.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Existing {
+    Replace,
+    /// An arbiter that already has the identity of the backup may be another one with its own
+    /// options.
+    Keep,
+}
+
+/// Returns a warning for each file that a backup of the database in `dir` lacks.
+pub fn left_out(dir: &Path) -> Vec<String> {
+    HostFiles::read(dir).left_out
+}
+
+/// Returns the database directory of the daemon after [`HostFiles::restore`], if that restores its
+/// options.
+pub fn database_of(backup: &Backup) -> Option<PathBuf> {
+    let settings: QnetdSettings = HostFiles::of(backup).ok()?.options()?.settings();
+    Some(settings.nss_db_dir.into())
+}
+
+impl HostFiles {
+    /// Reads the files of the daemon, if its database is in `dir`.
+    pub(super) fn read(dir: &Path) -> Self {
+        let mut found = Self::default();
+        let daemon = Daemon::find();
+        if !daemon.uses(dir) {
+            return found;
+        }
+        let (_, group) = owner_of(dir).ids();
+        let is_set = |file: &SavedFile| DaemonOptions::in_text(file.bytes(), NAME).is_some();
+        // The unit reads both files, and the second one wins if it sets the options.
+        for path in ["default", "sysconfig"].map(|dir| Path::new("/etc").join(dir).join(NAME)) {
+            let file = found.note(&path, read_through_link(&path, group));
+            if let Some(file) = file.filter(|it| is_set(it) || found.get(OPTIONS).is_none()) {
+                found.files.insert(OPTIONS.into(), file);
+            }
+        }
+        let mail = Path::new(MAIL_FILE);
+        found.add(MAIL, mail, read_through_link(mail, group));
+        if let Some(path) = registry_file(&daemon.settings) {
+            found.add(CLUSTERS, &path, read_registry(&path, group));
+        }
+        let hooks = Path::new(&daemon.settings.event_hook);
+        let added = found.add_hooks(hooks, group);
+        found.note(hooks, added);
+        found
+    }
+
+    fn add_hooks(&mut self, path: &Path, group: u32) -> io::Result<()> {
+        if path.symlink_metadata()?.is_file() {
+            self.add(HOOKS, path, read_hook(path, group));
+            return Ok(());
+        }
+        let dir = open_trusted(path)?;
+        for entry in fs::read_dir(path_in_proc(&dir))? {
+            let entry = entry?;
+            let (name, hook) = (entry.file_name(), read_hook(&entry.path(), group));
+            self.add(Path::new(HOOKS).join(&name), &path.join(name), hook);
+        }
+        Ok(())
+    }
+
+    fn add(&mut self, name: impl Into<PathBuf>, path: &Path, file: io::Result<SavedFile>) {
+        if let Some(file) = self.note(path, file) {
+            self.files.insert(name.into(), file);
+        }
+    }
+
+    /// Turns an error into a warning, because the keys must be saved in any case.
+    fn note<T>(&mut self, path: &Path, result: io::Result<T>) -> Option<T> {
+        match &result {
+            Err(error) if error.kind() != ErrorKind::NotFound => self.left_out.push(format!(
+                "Warning: the backup does not include {}: {}",
+                path.display(),
+                Plain(error)
+            )),
+            Ok(_) | Err(_) => {}
+        }
+        result.ok()
+    }
+
+    fn get(&self, name: &str) -> Option<&SavedFile> {
+        self.files.get(Path::new(name))
+    }
+
+    /// Returns the inner archive. `None` if it would be empty.
+    pub(super) fn pack(&self) -> io::Result<Option<Vec<u8>>> {
+        if self.files.is_empty() {
+            return Ok(None);
+        }
+        saved_file::pack(&self.files).map(Some)
+    }
+
+    pub(super) fn of(backup: &Backup) -> Result<Self, CertError> {
+        let archive = backup.files().get(Path::new(ARCHIVE));
+        let files = saved_file::unpack(archive.map_or(&[], Vec::as_slice));
+        Ok(Self {
+            files: files.map_err(|error| CertError::file(ARCHIVE, error))?,
+            left_out: Vec::new(),
+        })
+    }
+
+    /// Returns the options, if this program can restore them.
+    fn options(&self) -> Option<DaemonOptions> {
+        let file = self.get(OPTIONS)?;
+        can_write_etc().then(|| DaemonOptions::in_text(file.bytes(), NAME).unwrap_or_default())
+    }
+
+    /// Puts the files in their places, if the daemon will then use the database in `dir`. Returns
+    /// sentences about what it has done.
+    pub(super) fn restore(&self, dir: &Path, existing: Existing) -> Result<Vec<String>, CertError> {
+        if self.files.is_empty() {
+            return Ok(vec![NO_FILES.to_owned()]);
+        }
+        let options = match existing {
+            Existing::Replace => self.options(),
+            Existing::Keep => None,
+        };
+        let settings = match &options {
+            Some(options) => options.settings(),
+            None => Daemon::find().settings,
+        };
+        if !is_same_dir(dir, Path::new(&settings.nss_db_dir)) {
+            return Ok(vec![format!(
+                "The options and hooks in the backup were not restored, because they belong to a \
+                 daemon with the database {}.",
+                settings.nss_db_dir
+            )]);
+        }
+        let mut restore = Restore {
+            existing,
+            daemon: owner_of(dir).ids(),
+            suffix: Utc::now().format("old-%Y%m%d%H%M%S").to_string(),
+            report: Vec::new(),
+        };
+        if let (Some(file), Some(path)) = (self.get(CLUSTERS), registry_file(&settings)) {
+            let restored = restore.put_registry(file, &path);
+            restored.map_err(|error| CertError::file(path, error))?;
+        }
+        if can_write_etc() {
+            self.restore_etc(&mut restore, Path::new(&settings.event_hook))?;
+        } else if self.files.keys().any(|name| name != Path::new(CLUSTERS)) {
+            restore.report.push(NOT_ROOT.to_owned());
+        }
+        restore
+            .report
+            .extend(options.as_ref().and_then(foreign_address));
+        Ok(restore.report)
+    }
+
+    fn restore_etc(&self, restore: &mut Restore, hooks: &Path) -> Result<(), CertError> {
+        let options = PathBuf::from(options_file(NAME));
+        for (name, file) in &self.files {
+            let (what, path) = match (name.to_str(), name.parent(), name.file_name()) {
+                (Some(OPTIONS), ..) => ("the options", options.clone()),
+                (Some(MAIL), ..) => ("the mail settings", MAIL_FILE.into()),
+                (Some(HOOKS), ..) => (HOOK, hooks.to_owned()),
+                (_, Some(dir), Some(name)) if dir == Path::new(HOOKS) => (HOOK, hooks.join(name)),
+                _ => continue,
+            };
+            let restored = restore.put_for_root(what, file, &path);
+            restored.map_err(|error| CertError::file(path, error))?;
+        }
+        Ok(())
+    }
+}
+
+/// A restore in progress.
+struct Restore {
+    existing: Existing,
+    /// User and group of the daemon.
+    daemon: (u32, u32),
+    /// End of the names of replaced files.
+    suffix: String,
+    report: Vec<String>,
+}
+
+impl Restore {
+    fn put_registry(&mut self, file: &SavedFile, path: &Path) -> io::Result<()> {
+        let (user, group) = self.daemon;
+        let dir = path.with_file_name("");
+        if !dir.exists() {
+            DirBuilder::new().recursive(true).mode(0o750).create(&dir)?;
+            chown(&dir, Some(user), Some(group))?;
+        }
+        self.put("the known clusters", file, path, path, user)
+    }
+
+    fn put_for_root(&mut self, what: &str, file: &SavedFile, path: &Path) -> io::Result<()> {
+        let (Some(dir), Some(name)) = (path.parent(), path.file_name()) else {
+            return Err(ErrorKind::InvalidInput.into());
+        };
+        DirBuilder::new().recursive(true).mode(0o755).create(dir)?;
+        // The daemon's user owns the directory above the hooks, and could exchange it meanwhile.
+        let dir = if what == HOOK {
+            open_trusted(dir)?
+        } else {
+            File::open(dir)?
+        };
+        self.put(
+            what,
+            file,
+            &Path::new(&path_in_proc(&dir)).join(name),
+            path,
+            0,
+        )?;
+        if let (SavedFile::Link(target), false) = (file, path.exists()) {
+            self.report.push(format!(
+                "Warning: {} is a link to {}, which this machine does not have. Fix: copy that \
+                 file here",
+                path.display(),
+                target.display()
+            ));
+        }
+        Ok(())
+    }
+
+    /// Writes the file to `path`, which messages call `shown`.
+    fn put(
+        &mut self,
+        what: &str,
+        file: &SavedFile,
+        path: &Path,
+        shown: &Path,
+        user: u32,
+    ) -> io::Result<()> {
+        let (_, group) = self.daemon;
+        let place = shown.display();
+        let sentence = if path.symlink_metadata().is_err() {
+            file.write(path, None, (user, group))?;
+            format!("Restored {what}: {place}")
+        } else if SavedFile::read(path, group).is_ok_and(|(present, _)| present == *file) {
+            return Ok(());
+        } else if self.existing == Existing::Keep {
+            format!("Kept {place}, although the backup has another version of {what}.")
+        } else {
+            // The daemon does not run a hidden file as a hook.
+            let name = shown.file_name().unwrap_or_default().to_string_lossy();
+            let copy = format!(".{name}.{}", self.suffix);
+            file.write(path, Some(&path.with_file_name(&copy)), (user, group))?;
+            let copy = shown.with_file_name(copy);
+            format!(
+                "Restored {what}: {place} (the previous file is now {})",
+                copy.display()
+            )
+        };
+        self.report.push(sentence);
+        Ok(())
+    }
+}
+
+fn can_write_etc() -> bool {
+    geteuid().is_root() && Supervisor::find() != Supervisor::Container
+}
+
+fn registry_file(settings: &QnetdSettings) -> Option<PathBuf> {
+    let path = Path::new(&settings.state_file).with_extension(StoredRegistry::EXTENSION);
+    (!settings.state_file.is_empty()).then_some(path)
+}
+
+/// Warns if the options make the daemon listen on an address of the original machine.
+fn foreign_address(options: &DaemonOptions) -> Option<String> {
+    let address = options.value('l')?.to_string_lossy();
+    let is_usable = |ip: IpAddr| ip.is_unspecified() || is_own_address(ip);
+    if address.parse().is_ok_and(is_usable) {
+        return None;
+    }
+    Some(format!(
+        "Warning: the restored options contain -l {address}. Unless that is an address of this \
+         machine, change it in {} and restart the arbiter.",
+        options_file(NAME)
+    ))
+}
+
+/// Reads a file in a directory that only root can change.
+fn read_through_link(path: &Path, group: u32) -> io::Result<SavedFile> {
+    Ok(SavedFile::read(&fs::canonicalize(path)?, group)?.0)
+}
+
+/// Reads the registry. The daemon's user could have put anything else in its place.
+fn read_registry(path: &Path, group: u32) -> io::Result<SavedFile> {
+    let (file, _) = SavedFile::read(path, group)?;
+    StoredRegistry::from_text(file.bytes()).map_err(io::Error::other)?;
+    Ok(file)
+}
+
+/// Reads a hook. A restore gives it to root, so it must not be one that the daemon would refuse.
+fn read_hook(path: &Path, group: u32) -> io::Result<SavedFile> {
+    let (file, found) = SavedFile::read(path, group)?;
+    check_trusted(&found)?;
+    Ok(file)
+}
+
+fn open_trusted(dir: &Path) -> io::Result<File> {
+    if dir.is_symlink() {
+        return Err(io::Error::other("the directory of the hooks is a link"));
+    }
+    let dir = open_unlinked(dir, OFlags::DIRECTORY)?;
+    check_trusted(&dir.metadata()?)?;
+    Ok(dir)
+}
+
+fn check_trusted(found: &Metadata) -> io::Result<()> {
+    if found.uid() == 0 && (found.is_symlink() || found.mode() & 0o022 == 0) {
+        return Ok(());
+    }
+    let reason = "hooks and their directory must be owned by root and writable only by root";
+    Err(io::Error::other(reason))
+}
+
+const NO_FILES: &str = "This backup does not include hooks or options such as -s req.";
+
+const NOT_ROOT: &str = "The options, such as -s req, the hooks and the mail settings in the backup \
+    were not restored, because only root can do that, and not in a container.";

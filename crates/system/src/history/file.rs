@@ -1,0 +1,136 @@
+//! Appends to the history file, and keeps it within its limit.
+
+use super::line::{self, HEADER, Head};
+use super::trim;
+use crate::{clock, disk_work, durable, stored_file};
+use libqdevice::report::Moment;
+use qdevice_health::events::{Event, Source};
+use rustix::fs::{FlockOperation, Mode, OFlags, flock, open};
+use rustix::process::geteuid;
+use std::fs::{self, File};
+use std::io::{self, BufReader, Write as _};
+use std::os::unix::fs::{FileExt as _, MetadataExt as _, fchown};
+use std::path::{Path, PathBuf};
+
+/// The history file of a daemon. It need not exist.
+#[derive(Debug, Clone)]
+pub struct HistoryFile {
+    pub(super) path: PathBuf,
+    /// Size in bytes at which the daemon reduces the file by half.
+    pub(super) limit: u64,
+}
+
+impl HistoryFile {
+    /// Returns the file that belongs to a daemon's state file. `None` if that name is empty, which
+    /// disables both.
+    pub fn beside(state_file: &str, source: Source) -> Option<Self> {
+        let limit = match source {
+            Source::Qnetd => 64 << 20,
+            Source::Qdevice => 4 << 20,
+        };
+        let path = Path::new(state_file).with_extension("history");
+        (!state_file.is_empty()).then_some(Self { path, limit })
+    }
+
+    pub fn path(&self) -> &Path {
+        &self.path
+    }
+
+    /// Passes each line to `visit`, oldest first. A run of damaged lines appears as one gap.
+    pub fn read(&self, visit: impl FnMut(&Head<'_>, &[u8])) -> io::Result<()> {
+        line::read(BufReader::new(File::open(&self.path)?), visit)
+    }
+
+    /// Adds an event on behalf of the daemon, whether or not it runs.
+    pub fn add(&self, event: &Event) -> io::Result<()> {
+        let mut line = Vec::new();
+        line::write_event(&mut line, Moment(clock::wall_millis()), event)?;
+        self.append(&line)
+    }
+
+    /// Appends whole lines. It syncs them, because a node that has lost its quorum is about to be
+    /// fenced. A stopping daemon skips that, so that it waits for at most one slow sync.
+    pub(super) fn append(&self, lines: &[u8]) -> io::Result<()> {
+        let mut file = self.lock()?;
+        let size = file.metadata()?.len();
+        let mut last = [b'\n'];
+        match size.checked_sub(1) {
+            Some(end) => file.read_exact_at(&mut last, end)?,
+            None => file.write_all(HEADER)?,
+        }
+        if last != [b'\n'] {
+            // A power failure or a full disk has cut the last line short.
+            file.write_all(b"\n")?;
+        }
+        if let Err(error) = file.write_all(lines) {
+            // The caller reports all of these lines as lost.
+            let _ = file.set_len(size);
+            return Err(error);
+        }
+        flock(&file, FlockOperation::Unlock)?;
+        if disk_work::is_stopping() {
+            return Ok(());
+        }
+        file.sync_data()?;
+        if size == 0 {
+            durable::sync_name(&self.path)?;
+        }
+        Ok(())
+    }
+
+    /// Deletes old events if the file has reached its limit.
+    pub(super) fn trim_if_full(&self) -> io::Result<()> {
+        if !fs::metadata(&self.path).is_ok_and(|found| found.len() >= self.limit) {
+            return Ok(());
+        }
+        let file = self.lock()?;
+        let size = usize::try_from(self.limit / 2).map_err(io::Error::other)?;
+        stored_file::replace(&self.path, MODE, |out| {
+            trim::copy_newest(&file, out, size)?;
+            out.flush()?;
+            out.get_ref().sync_all()
+        })?;
+        durable::sync_name(&self.path)
+    }
+
+    /// Opens the file, and locks it against other writers. Renames a file of a later release.
+    fn lock(&self) -> io::Result<File> {
+        loop {
+            let file = self.open()?;
+            flock(&file, FlockOperation::LockExclusive)?;
+            if file.metadata()?.nlink() == 0 {
+                // The daemon has trimmed the file in the meantime.
+                continue;
+            }
+            let mut start = [0; 32];
+            let length = file.read_at(&mut start, 0)?;
+            if line::check_header(&start[..length]).is_ok() {
+                return Ok(file);
+            }
+            stored_file::set_aside(&self.path)?;
+        }
+    }
+
+    /// Opens or creates the file. The daemon's user owns the directory, and must not be able to
+    /// make root write to another file.
+    fn open(&self) -> io::Result<File> {
+        let flags = OFlags::RDWR
+            | OFlags::APPEND
+            | OFlags::CREATE
+            | OFlags::NOFOLLOW
+            | OFlags::NONBLOCK
+            | OFlags::CLOEXEC;
+        let file = File::from(open(&self.path, flags, Mode::from_raw_mode(MODE))?);
+        let found = file.metadata()?;
+        if !found.is_file() || found.nlink() > 1 {
+            return Err(io::Error::other("it is not a regular file with one name"));
+        }
+        if found.len() == 0 && geteuid().is_root() {
+            let dir = fs::metadata(std::path::absolute(&self.path)?.with_file_name("."))?;
+            fchown(&file, Some(dir.uid()), Some(dir.gid()))?;
+        }
+        Ok(file)
+    }
+}
+
+const MODE: u32 = 0o640;

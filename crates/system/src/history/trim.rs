@@ -1,0 +1,144 @@
+//! Deletes old events in such a way that no cluster can push out those of another.
+//!
+//! The clusters take turns in keeping one more of their events, newest first, until the space is
+//! used up. Anybody can invent cluster names, so clusters without certificates and rejected clients
+//! share only the space that the others leave, but at least half of it.
+
+use super::line::{self, HEADER, Head};
+use libqdevice::base::Protection;
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::io::{self, BufReader, Seek as _, Write};
+
+/// Events that share one turn.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+struct Group {
+    cluster: Option<String>,
+    origin: Origin,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Origin {
+    /// Nodes with certificates, or the daemon itself.
+    Trusted,
+    Unverified,
+    Rejected,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Fate {
+    Kept,
+    Deleted,
+    /// The line is the newest deleted one of its group, and a gap takes its place.
+    Marked,
+}
+
+/// Position of a line in the file, and its length in bytes.
+type Line = (usize, usize);
+
+/// Writes about `size` bytes of the events in `file` to `out`.
+pub(super) fn copy_newest(file: &File, out: &mut impl Write, size: usize) -> io::Result<()> {
+    let mut fates = choose(&groups(file)?, size).into_iter();
+    let mut written = out.write_all(HEADER);
+    read_from_start(file, |head, text| {
+        let result = match fates.next() {
+            Some(Fate::Kept) => out.write_all(text).and_then(|()| out.write_all(b"\n")),
+            Some(Fate::Marked) => {
+                let gap = line::gap_line(head.at_ms, head.cluster.as_deref(), DELETED);
+                out.write_all(gap.as_bytes())
+            }
+            Some(Fate::Deleted) | None => Ok(()),
+        };
+        if result.is_err() {
+            written = result;
+        }
+    })?;
+    written
+}
+
+fn read_from_start(mut file: &File, visit: impl FnMut(&Head<'_>, &[u8])) -> io::Result<()> {
+    file.rewind()?;
+    line::read(BufReader::new(file), visit)
+}
+
+/// Returns the lines of each group, oldest first.
+fn groups(file: &File) -> io::Result<BTreeMap<Group, Vec<Line>>> {
+    // The nodes of a cluster are all verified or all unverified, so the latest connection tells the
+    // origin of an event. Before the first one in the file, that one does.
+    let mut origins = BTreeMap::new();
+    read_from_start(file, |head, _| {
+        if let (Some(cluster), Some(protection)) = (&head.cluster, head.protection) {
+            let entry = origins.entry(cluster.to_string());
+            entry.or_insert(origin_of(protection));
+        }
+    })?;
+    let mut groups: BTreeMap<Group, Vec<Line>> = BTreeMap::new();
+    let mut position = 0;
+    read_from_start(file, |head, text| {
+        let cluster = head.cluster.as_deref().map(str::to_owned);
+        if let (Some(cluster), Some(protection)) = (&cluster, head.protection) {
+            origins.insert(cluster.clone(), origin_of(protection));
+        }
+        let origin = match &cluster {
+            _ if head.event == "client-rejected" => Origin::Rejected,
+            Some(cluster) => origins.get(cluster).copied().unwrap_or(Origin::Unverified),
+            None => Origin::Trusted,
+        };
+        let lines = groups.entry(Group { cluster, origin }).or_default();
+        lines.push((position, text.len() + 1));
+        position += 1;
+    })?;
+    Ok(groups)
+}
+
+const fn origin_of(protection: Protection) -> Origin {
+    match protection {
+        Protection::Verified => Origin::Trusted,
+        Protection::Plain | Protection::Encrypted => Origin::Unverified,
+    }
+}
+
+/// Returns the fate of each line of the file.
+fn choose(groups: &BTreeMap<Group, Vec<Line>>, size: usize) -> Vec<Fate> {
+    let (trusted, others): (Vec<_>, Vec<_>) = groups
+        .iter()
+        .partition(|(group, _)| group.origin == Origin::Trusted);
+    let mut fates = vec![Fate::Deleted; groups.values().map(Vec::len).sum()];
+    let lines_of_others = others.iter().flat_map(|(_, lines)| *lines);
+    let wanted: usize = lines_of_others.map(|(_, length)| length).sum();
+    let used = keep_in_turns(&trusted, size - wanted.min(size / 2), &mut fates);
+    keep_in_turns(&others, size - used, &mut fates);
+    for lines in groups.values() {
+        let is_kept = |(position, _): &&Line| fates[*position] == Fate::Kept;
+        let kept = lines.iter().rev().take_while(is_kept).count();
+        if kept > 0 && kept < lines.len() {
+            fates[lines[lines.len() - kept - 1].0] = Fate::Marked;
+        }
+    }
+    fates
+}
+
+/// Keeps the newest lines of the groups within `size` bytes. Returns the number of bytes used.
+fn keep_in_turns(groups: &[(&Group, &Vec<Line>)], size: usize, fates: &mut [Fate]) -> usize {
+    let mut turns = Vec::new();
+    for (_, lines) in groups {
+        for (turn, (position, length)) in lines.iter().rev().enumerate() {
+            // The first turn also reserves space for the mark of a gap, which is a shorter line.
+            let cost = if turn == 0 { 2 * length } else { *length };
+            turns.push((turn, Reverse(*position), cost));
+        }
+    }
+    turns.sort_unstable();
+    let mut used = 0;
+    for (_, Reverse(position), cost) in turns {
+        if used + cost > size {
+            break;
+        }
+        used += cost;
+        fates[position] = Fate::Kept;
+    }
+    used
+}
+
+const DELETED: &str = "Older events have been deleted to limit the size of the history";
