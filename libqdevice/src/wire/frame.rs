@@ -13,7 +13,7 @@ use super::tlv::HEADER_LEN;
 /// the limit.
 ///
 /// ```
-/// use crate::wire::{Deframer, Echo, Message};
+/// use libqdevice::wire::{Deframer, Echo, Message};
 ///
 /// let request = Message::EchoRequest(Echo::new(7)).encode(32768).expect("14 bytes");
 /// let (early, late) = request.split_at(3);

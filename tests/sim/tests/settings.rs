@@ -235,7 +235,11 @@ fn check_settings<S: Settings>(of: fn(&Plan) -> S, list: &[(&str, &[&str])]) {
 fn every_key_is_drawn_or_listed() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
     let mut keys: BTreeSet<String> = OF_VOTEQUORUM.map(String::from).into();
-    for folder in ["libqdevice/src/client", "qdevice/src"] {
+    for folder in [
+        "libqdevice/src/client",
+        "qdevice/src",
+        "crates/corosync/src",
+    ] {
         add_keys_in(&root.join(folder), &mut keys).unwrap();
     }
     // A section is not a key.
