@@ -6,7 +6,7 @@ use crate::{explain, metrics, table};
 use libqdevice::client::QdeviceSettings;
 use libqdevice::report::DeviceReport;
 use qdevice_cli::cli::Context;
-use qdevice_cli::history::{DAEMON_TIME, HistoryOptions, Timeline};
+use qdevice_cli::history::{DAEMON_TIME, HistoryOptions, Timeline, if_running};
 use qdevice_cli::metrics::{Metrics, MetricsOptions};
 use qdevice_cli::screen::Screen;
 use qdevice_cli::table::Layout;
@@ -42,7 +42,10 @@ pub(crate) fn history(context: &Context, options: HistoryOptions) -> Exit {
     let settings: QdeviceSettings = DaemonOptions::of(daemon, "corosync-qdevice").settings();
     let file = HistoryFile::beside(&settings.server_file, events::Source::Qdevice);
     let mut timeline = Timeline::read(file.as_ref(), |head| Some(head.at_ms) >= options.since);
-    let report = deadline::within(DAEMON_TIME, || status(daemon)).ok();
+    let report = match if_running(deadline::within(DAEMON_TIME, || status(daemon))) {
+        Ok(report) => report,
+        Err(fault) => return context.tool.failed(&fault),
+    };
     timeline.end_with(report.as_ref().and_then(|it| it.history_gap.as_ref()));
     timeline.print(context.format, report)
 }

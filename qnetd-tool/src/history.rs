@@ -5,7 +5,7 @@ use crate::reports;
 use libqdevice::report::{History, ServerReport};
 use libqdevice::server::QnetdSettings;
 use qdevice_cli::cli::Context;
-use qdevice_cli::history::{DAEMON_TIME, HistoryOptions, Timeline};
+use qdevice_cli::history::{DAEMON_TIME, HistoryOptions, Timeline, if_running};
 use qdevice_cli::table::Layout;
 use qdevice_cli::tool::Exit;
 use qdevice_health::events;
@@ -43,7 +43,7 @@ pub(crate) fn run(
         };
         is_relevant && Some(head.at_ms) >= options.since
     });
-    let (status, decisions) = deadline::within(DAEMON_TIME, || ask(daemon, cluster));
+    let (status, decisions) = deadline::within(DAEMON_TIME, || ask(daemon, cluster))?;
     let is_readable = file.is_some_and(|file| File::open(file.path()).is_ok());
     let gap = status.as_ref().and_then(|it| it.history_gap.as_ref());
     let is_complete = is_readable && gap.is_none();
@@ -57,13 +57,16 @@ pub(crate) fn run(
 }
 
 /// Reads the status of a running daemon, and its decisions about the named or the only cluster.
-fn ask(daemon: Source<'_>, cluster: Option<OsString>) -> (Option<ServerReport>, Option<History>) {
-    let status: Option<ServerReport> = daemon.ask(&QnetdJson::Status).ok();
+fn ask(
+    daemon: Source<'_>,
+    cluster: Option<OsString>,
+) -> Result<(Option<ServerReport>, Option<History>), Failed> {
+    let status: Option<ServerReport> = if_running(daemon.ask(&QnetdJson::Status))?;
     // The list of thousands of clusters would take long.
     if cluster.is_none() && status.as_ref().is_none_or(|status| status.clusters != 1) {
-        return (status, None);
+        return Ok((status, None));
     }
     let name = reports::named_or_only(daemon, cluster);
     let decisions = name.and_then(|name| daemon.ask(&QnetdJson::History(name)));
-    (status, decisions.ok())
+    Ok((status, decisions.ok()))
 }

@@ -5,6 +5,7 @@ use crate::tool::{Exit, print, print_json};
 use crate::{since, words};
 use libqdevice::base::{Millis, escape_controls};
 use libqdevice::report::{HistoryGap, Moment};
+use qdevice_system::answer::Failed;
 use qdevice_system::history::{self, Head, HistoryFile, MISSED};
 use qdevice_system::os_error::Plain;
 use qdevice_system::{Format, clock};
@@ -37,6 +38,15 @@ impl HistoryOptions {
 
 fn parse_since(text: &str) -> Result<Moment, String> {
     since::parse(text, &clock::wall_now())
+}
+
+/// Returns the report of a daemon that responds. Fails only for the C version, which keeps no
+/// history.
+pub fn if_running<T>(reply: Result<T, Failed>) -> Result<Option<T>, Failed> {
+    match reply {
+        Err(Failed::NoJson) => Err(Failed::NoJson),
+        reply => Ok(reply.ok()),
+    }
 }
 
 /// Selected events, oldest first.

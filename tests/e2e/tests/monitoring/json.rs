@@ -73,11 +73,14 @@ fn json_follows_schema_in_every_state() {
         explained.contains("It has been withholding the device's vote from its partition"),
         "{explained}"
     );
-    let history = server(&testbed, &["history", "-c", "loopback"]);
-    assert!(
-        history.contains("sent to node2 for ring 2.8: NACK (does not get the vote)"),
-        "{history}"
-    );
+    let history = json(&server(&testbed, &["history", "--json"]));
+    let decisions = history["decisions"].as_array().unwrap();
+    assert!(decisions.iter().any(|one| one["told"][0]["vote"] == "nack"));
+    assert_eq!(history["events"][0]["event"], "daemon-started");
+    let clusters = json(&server(&testbed, &["clusters", "--json"]));
+    let mut clusters = clusters["clusters"].as_array().unwrap().iter();
+    let cluster = clusters.find(|one| one["name"] == "loopback").unwrap();
+    assert_eq!(cluster["nodes"][1]["version"], env!("CARGO_PKG_VERSION"));
 
     testbed.kill_arbiter().unwrap();
     testbed.until_cast(&[1], LEFT, false).unwrap();

@@ -6,6 +6,7 @@ mod alarms;
 pub(super) mod cures;
 mod doctor;
 mod forecast;
+mod history;
 mod lone_boot;
 mod samples;
 mod signals;
@@ -20,6 +21,7 @@ pub(super) fn scenarios() -> Vec<Scenario> {
         cures::scenarios(),
         samples::scenarios(),
         texts::scenarios(),
+        history::scenarios(),
         lone_boot::scenarios(),
         doctor::scenarios(),
         signals::scenarios(),

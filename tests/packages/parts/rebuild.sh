@@ -1,0 +1,67 @@
+# shellcheck shell=bash
+# A trial of what the arbiter remembers: its clusters, its history, and all that a restore needs.
+
+rebuilt_arbiter() {
+    local commands=0 token hooks=/etc/corosync/qnetd/hooks.d
+    local settings="/etc/default/corosync-qnetd /etc/corosync/qdevice-mail.conf $hooks/*"
+    local describe="stat -c '%N %U %G %a' $settings && cat $settings"
+    say "An arbiter is destroyed and rebuilt"
+    installed_machines "$small_root" || return
+    all_join
+    step server "echo 'COROSYNC_QNETD_OPTIONS=\"-s req -m 77\"' >/etc/default/corosync-qnetd"
+    step server 'echo to=ops@example.org >/etc/corosync/qdevice-mail.conf'
+    step server "ln -s /usr/share/corosync-qnetd/hooks/mail $hooks/"
+    step server "printf '#!/bin/sh\\nlogger own-hook-ran\\n' | install -g coroqnetd -m 755 /dev/stdin $hooks/own"
+    step server 'systemctl restart corosync-qnetd'
+    step server 'corosync-qnetd-certutil --bundle -n gone >gone.sh'
+    step server 'corosync-qnetd-certutil --bundle -n waiting >waiting.sh'
+    soon "the nodes are back" votes 2
+    check "the listing has every cluster" has_states 'gone enrolled trial connected waiting enrolled'
+
+    step server 'corosync-qnetd-tool backup qnetd.tar'
+    step server 'corosync-qnetd-tool certs revoke gone --yes'
+    check "the revocation asks for a backup" grep 'would undo' "$work/output"
+    check "so does the doctor" finds server 'corosync-qnetd-tool doctor' backup-outdated
+    check "the history has it" finds server 'corosync-qnetd-tool history gone' 'Revoked the certificate'
+    step server 'corosync-qnetd-tool backup qnetd.tar --yes'
+    check "a new backup satisfies the doctor" warns_only_about_clock
+    on server "$describe" >"$work/before"
+    on server 'cat /root/give/qnetd.tar' >"$work/qnetd.tar"
+
+    "$here/lib/sysboot.sh" down server --wipe
+    boots server || return
+    machines=server deliver ours
+    machine=server give "$work/qnetd.tar"
+    documented server 'apt install ./corosync-qnetd.deb' docs/guide/lost-arbiter.md
+    documented server 'corosync-qnetd-tool restore qnetd.tar' docs/guide/lost-arbiter.md
+    cat "$work/output"
+    check "it keeps the file that it replaces" on server 'grep "^#COROSYNC" /etc/default/.corosync-qnetd.old-*'
+    check "options, mail settings and hooks are as before" diff "$work/before" <(on server "$describe")
+    check "the daemon has the options" finds server 'corosync-qnetd-tool -s --json' '"maximum":77'
+    check "it knows that the cluster requires TLS" on server \
+        'grep "\"requires_tls\":true" /var/lib/corosync-qnetd/state.clusters'
+    soon "the nodes have the vote" votes 2
+    step server "printf '#!/bin/sh\\ncat | logger\\n' | install /dev/stdin /usr/sbin/sendmail"
+    step server 'corosync-qnetd-tool test-hooks'
+    soon "the hook runs" finds server 'journalctl' own-hook-ran
+    soon "mail goes to the same address" finds server 'journalctl' 'To: ops@example.org'
+    check "the cluster is still revoked" finds server 'corosync-qnetd-tool doctor' '1 certificate is revoked'
+
+    step node1 'mkdir -p /var/lib/prometheus/node-exporter && systemctl enable --now corosync-qdevice-textfile.timer'
+    step node2 'corosync-qdevice-tool remove --yes'
+    step node1 'corosync-qdevice-tool remove --yes'
+    step node1 "$(sed -n 's/.*metrics timer.*run: //p' "$work/output" | grep .  || echo false)"
+    check "the advice of remove stops the timer" fails on node1 'systemctl is-active corosync-qdevice-textfile.timer'
+    step server 'corosync-qnetd-tool certs revoke trial --yes'
+    check "the listing shows the revocation" has_states 'trial revoked waiting enrolled'
+    step server 'corosync-qnetd-tool forget trial'
+    soon "forget removes the cluster" has_states 'waiting enrolled'
+    step server 'corosync-qnetd-tool token trial'
+    step server 'systemctl stop corosync-qnetd'
+    check "the history needs no daemon" finds server 'corosync-qnetd-tool history trial' 'node1 of cluster trial'
+    lan_down
+}
+
+has_states() { # NAMES AND STATES
+    diff <(echo "$1") <(on server 'corosync-qnetd-tool clusters' | awk 'NR > 1 { print $1, $2 }' | xargs)
+}
