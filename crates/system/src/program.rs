@@ -26,23 +26,21 @@ pub fn run(program: &str, args: &[&str], input: &[u8]) -> io::Result<Output> {
         // None of the programs handles this signal. SIGKILL would also end `timeout`, which must
         // keep the lock.
         command.args(["-s", "VTALRM", LONGEST_RUN]);
+        // Only root can create the file.
+        lock = lock_file(&path, args).ok();
         if input.is_empty() {
-            // Only root can create the file.
-            lock = lock_file(&path, args).ok();
             // SELinux logs a denial whenever a confined program such as sbd inherits the file.
             command.args(["/bin/sh", "-c", r#"exec "$0" "$@" </dev/null"#]);
         }
         command.arg(&path);
     }
-    command
-        .args(args)
-        .env(
-            "PATH",
-            env::join_paths(directories()).map_err(io::Error::other)?,
-        )
-        .stdin(stdin_with(input)?);
+    command.args(args).env(
+        "PATH",
+        env::join_paths(directories()).map_err(io::Error::other)?,
+    );
+    let input = input.to_vec();
     let line = [&[program], args].concat().join(" ");
-    ask(&line, move || output(command, lock))
+    ask(&line, move || output(command, lock, &input))
         .answer()
         .map_err(|late| io::Error::new(io::ErrorKind::TimedOut, late))?
 }
@@ -69,22 +67,21 @@ pub fn run_without_input(program: &str, args: &[&str]) -> anyhow::Result<Output>
     run(program, args, &[]).with_context(|| format!("Cannot run {program}"))
 }
 
-fn stdin_with(input: &[u8]) -> io::Result<Stdio> {
-    // The server gives its programs no input, and runs on kernels without memfd_create.
-    if input.is_empty() {
-        return Ok(Stdio::null());
-    }
-    let file = File::from(memfd_create("input", MemfdFlags::CLOEXEC)?);
+fn output(mut command: Command, lock: Option<File>, input: &[u8]) -> io::Result<Output> {
+    let file = match lock {
+        Some(file) => file,
+        // The server gives its programs no input, and runs on kernels without memfd_create.
+        None if input.is_empty() => return command.stdin(Stdio::null()).output(),
+        None => memfd_create("input", MemfdFlags::CLOEXEC)?.into(),
+    };
+    flock(&file, FlockOperation::LockExclusive)?;
+    file.set_len(0)?;
     file.write_all_at(input, 0)?;
-    Ok(file.into())
-}
-
-fn output(mut command: Command, lock: Option<File>) -> io::Result<Output> {
-    if let Some(lock) = lock {
-        flock(&lock, FlockOperation::LockExclusive)?;
-        command.stdin(lock);
-    }
-    command.output()
+    let output = command.stdin(file.try_clone()?).output();
+    file.set_len(0)?;
+    // A process that the program has left behind must not keep the lock.
+    flock(&file, FlockOperation::Unlock)?;
+    output
 }
 
 fn lock_file(program: &Path, args: &[&str]) -> io::Result<File> {
