@@ -39,7 +39,7 @@ complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_needs_command
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_needs_command" -f -a "doctor" -d 'Check this node for problems and suggest fixes'
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_needs_command" -f -a "forecast" -d 'Predict what happens after each single failure'
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_needs_command" -f -a "explain" -d 'Explain whether this node has the vote and why'
-complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_needs_command" -f -a "history" -d 'Show recent vote changes'
+complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_needs_command" -f -a "history" -d 'Show what has happened on this node, and when'
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_needs_command" -f -a "heuristics" -d 'Show the last run of the heuristics commands'
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_needs_command" -f -a "quorum" -d 'Show the votes and flags that votequorum reports'
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_needs_command" -f -a "watch" -d 'Show events as they happen'
@@ -66,8 +66,9 @@ complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcomm
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand explain" -s p -l socket -d 'Path to the daemon\'s local socket' -r -F
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand explain" -l json -d 'Print JSON'
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand explain" -s h -l help -d 'Show this help'
+complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand history" -l since -d 'Omit older events. Examples: 12h, 7d, 03:00, yesterday, 2027-01-05' -r
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand history" -s p -l socket -d 'Path to the daemon\'s local socket' -r -F
-complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand history" -l table -d 'Print a table instead of sentences'
+complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand history" -l table -d 'Instead, show the running daemon\'s latest decisions as a table'
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand history" -l json -d 'Print JSON'
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand history" -s h -l help -d 'Show this help'
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand heuristics" -s p -l socket -d 'Path to the daemon\'s local socket' -r -F

@@ -47,9 +47,10 @@ complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -s
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -s H -d 'Shut the daemon down'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -f -a "status" -d 'Show whether each cluster is quorate and would keep the vote'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -f -a "doctor" -d 'Diagnose problems with the arbiter and suggest fixes'
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -f -a "clusters" -d 'List all known clusters, when they were last seen, and their versions'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -f -a "nodes" -d 'List the connected nodes with their rings and votes'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -f -a "explain" -d 'Explain who has the vote and why'
-complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -f -a "history" -d 'Show the latest decisions'
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -f -a "history" -d 'Show what has happened to one cluster or to all, and when'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -f -a "what-if" -d 'Predict who gets the vote after a split'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -f -a "security" -d 'Show how many clients use TLS and certificates'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -f -a "watch" -d 'Show events as they happen'
@@ -57,8 +58,8 @@ complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -f
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -f -a "metrics" -d 'Print or serve metrics'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -f -a "token" -d 'Print the command that a cluster\'s nodes run to join'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -f -a "certs" -d 'List, renew or revoke certificates'
-complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -f -a "backup" -d 'Back up the arbiter\'s keys and certificates to a file'
-complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -f -a "restore" -d 'Restore the keys and certificates from a backup'
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -f -a "backup" -d 'Back up the arbiter\'s keys, certificates and settings to a file'
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -f -a "restore" -d 'Restore the keys, certificates and settings from a backup'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -f -a "take-over" -d 'Stop waiting for offline nodes after replacing an arbiter'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -f -a "forget" -d 'Stop reporting a lost cluster, and let other nodes use its name'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -f -a "shutdown" -d 'Shut the daemon down'
@@ -70,6 +71,9 @@ complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand 
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand doctor" -s p -l socket -d 'Path to the daemon\'s local socket' -r -F
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand doctor" -l json -d 'Print JSON'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand doctor" -s h -l help -d 'Show this help'
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand clusters" -s p -l socket -d 'Path to the daemon\'s local socket' -r -F
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand clusters" -l json -d 'Print JSON'
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand clusters" -s h -l help -d 'Show this help'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand nodes" -s p -l socket -d 'Path to the daemon\'s local socket' -r -F
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand nodes" -l json -d 'Print JSON'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand nodes" -s h -l help -d 'Show this help'
@@ -78,8 +82,9 @@ complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand 
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand explain" -l json -d 'Print JSON'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand explain" -s h -l help -d 'Show this help'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand history" -s c -r -f -a "(_corosync_qnetd_tool_clusters)"
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand history" -l since -d 'Omit older events. Examples: 12h, 7d, 03:00, yesterday, 2027-01-05' -r
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand history" -s p -l socket -d 'Path to the daemon\'s local socket' -r -F
-complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand history" -l table -d 'Print a table instead of sentences'
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand history" -l table -d 'Instead, show the running daemon\'s latest decisions as a table'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand history" -l json -d 'Print JSON'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand history" -s h -l help -d 'Show this help'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand what-if" -l without -d 'Nodes that also lose contact with the arbiter' -r -f -a "(_corosync_qnetd_tool_nodes)"

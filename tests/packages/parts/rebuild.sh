@@ -29,7 +29,7 @@ rebuilt_arbiter() {
     on server 'cat /root/give/qnetd.tar' >"$work/qnetd.tar"
 
     "$here/lib/sysboot.sh" down server --wipe
-    boots server || return
+    server_root=$small_root boots server || return
     machines=server deliver ours
     machine=server give "$work/qnetd.tar"
     documented server 'apt install ./corosync-qnetd.deb' docs/guide/lost-arbiter.md

@@ -26,9 +26,9 @@ impl HistoryFilter {
             return self.is_new_rejection(now, event);
         }
         if let (EventKind::VoteChanged { .. }, Some(change)) = (&event.kind, event.change) {
-            let is_decided = [Vote::Ack.word(), Vote::Nack.word()].contains(&change.new);
+            let is_decided = |word| [Vote::Ack.word(), Vote::Nack.word()].contains(&word);
             // The events of the connection already tell the rest.
-            return is_decided || change.old != NO_VOTE && change.new != NO_VOTE;
+            return is_decided(change.new) || is_decided(change.old) && change.new != NO_VOTE;
         }
         !matches!(
             event.kind,

@@ -66,7 +66,11 @@ impl fmt::Display for Event {
                 write!(f, "{first} has connected from {address} ({protection})")
             }
             EventKind::NodeDisconnected { address } => {
-                write!(f, "{first} at {address} has disconnected ({reason})")
+                write!(f, "{first} at {address} has disconnected ({reason})")?;
+                if self.text.is_some() {
+                    write!(f, ", because {text}")?;
+                }
+                Ok(())
             }
             EventKind::NodeEnrolled { host, address } => write!(
                 f,

@@ -54,10 +54,13 @@ pub fn server_events(notice: &Notice) -> Vec<Event> {
             ring,
             change,
             reason,
+            is_clean_stop,
             is_last,
-            ..
         } if client.node.is_some() => {
             let mut events = departure(client, *ring, change.as_ref(), *reason);
+            if let (Some(event), true) = (events.last_mut(), is_clean_stop) {
+                event.text = Some("its daemon has stopped cleanly".to_owned());
+            }
             if *is_last {
                 events.push(of_cluster(client, EventKind::ClusterGone));
             }

@@ -50,16 +50,17 @@ fn night(stage: &Stage<'_>) -> Result<Outcome> {
         }
         cluster.wait_for_all_votes()?;
 
+        // A node needs no daemon for its history.
+        cluster.stop_node(2)?;
+        wait_for_service(cluster, &[1])?;
         let arbiter = cluster.qnetd_tool(Side::Ours, &["history", "test"])?;
         check_order(&arbiter.success("history")?, &ON_ARBITER)?;
-        // A node needs no daemon for it.
-        cluster.stop_node(2)?;
         check_order(&history_of(cluster, 2)?, &ON_NODE_2)?;
         check_order(&history_of(cluster, 1)?, &ON_NODE_1)
     })
 }
 
-const ON_ARBITER: [&str; 9] = [
+const ON_ARBITER: [&str; 10] = [
     "This daemon has started",
     "with nodes n1, n2",
     "Partition n1 of cluster test gets the vote (tie-breaker)",
@@ -69,6 +70,7 @@ const ON_ARBITER: [&str; 9] = [
     "Partition n2 of cluster test gets the vote",
     "This daemon has been told to stop",
     "This daemon has started",
+    "because its daemon has stopped cleanly",
 ];
 
 const ON_NODE_2: [&str; 8] = [
