@@ -47,7 +47,7 @@ complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -s
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -s H -d 'Shut the daemon down'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -f -a "status" -d 'Show whether each cluster is quorate and would keep the vote'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -f -a "doctor" -d 'Diagnose problems with the arbiter and suggest fixes'
-complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -f -a "clusters" -d 'List all known clusters, when they were last seen, and their versions'
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -f -a "clusters" -d 'List all known clusters with their states and versions'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -f -a "nodes" -d 'List the connected nodes with their rings and votes'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -f -a "explain" -d 'Explain who has the vote and why'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -f -a "history" -d 'Show what has happened to one cluster or to all, and when'

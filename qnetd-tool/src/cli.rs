@@ -51,7 +51,7 @@ pub(crate) enum Command {
     },
     /// Diagnose problems with the arbiter and suggest fixes
     Doctor,
-    /// List all known clusters, when they were last seen, and their versions
+    /// List all known clusters with their states and versions
     Clusters,
     /// List the connected nodes with their rings and votes
     Nodes {

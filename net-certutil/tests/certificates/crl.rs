@@ -81,7 +81,7 @@ fn restore_keeps_revocation_list() {
         (Host::new().unwrap(), "now has the identity", 2),
         (without, "serial numbers added: 2. The arbiter now rej", 2),
         (shorter, "serial numbers added: 1. The arbiter now rej", 2),
-        (longer, "Nothing was changed", 3),
+        (longer, "No certificates were changed", 3),
     ] {
         let result = restore(&target);
         assert!(result.out.contains(says), "{result:?}");

@@ -49,7 +49,7 @@ fn newer_backup_brings_its_revocations() {
     copy_identity(&first.host, &second);
     assert_eq!(certificates(&second), certificates(&first.host));
     let again = copy_identity(&first.host, &second);
-    assert!(again.contains("Nothing was changed"), "{again}");
+    assert!(again.contains("No certificates were changed"), "{again}");
     let second = Arbiter::run_on(second);
     let refused = join(&node, &second.token(&["--add"]));
     assert!(
@@ -148,4 +148,54 @@ fn node_keeps_its_arbiters_if_one_is_reinstalled() {
     assert!(refused.err.contains(&advice), "{refused:?}");
     let checked = node.run(OURS.node, &["--check"]);
     assert!(checked.out.contains(&advice), "{checked:?}");
+}
+
+const MAIL: &str = "qdevice-mail.conf";
+
+fn with_mail_settings(text: &str) -> Option<Host> {
+    let host = Host::new()?;
+    host.run_ok(OURS.server, &["-i"]);
+    fs::write(host.path(MAIL), text).unwrap();
+    Some(host)
+}
+
+#[test]
+fn settings_replace_only_those_of_a_new_arbiter() {
+    let Some(first) = with_mail_settings("to=first") else {
+        return;
+    };
+    let second = with_mail_settings("to=unused").unwrap();
+    let read = |name: &str| fs::read_to_string(second.path(name)).unwrap();
+    let output = copy_identity(&first, &second);
+    assert_eq!(read(MAIL), "to=first");
+    let (_, copy) = output.split_once("is now /etc/corosync/").unwrap();
+    assert_eq!(read(copy.split_once(')').unwrap().0), "to=unused");
+
+    fs::write(second.path(MAIL), "to=second").unwrap();
+    assert!(copy_identity(&first, &second).contains("Kept /etc/corosync/qdevice-mail.conf"));
+    assert_eq!(read(MAIL), "to=second");
+    fs::remove_file(second.path(MAIL)).unwrap();
+    copy_identity(&first, &second);
+    assert_eq!(read(MAIL), "to=first");
+}
+
+#[test]
+fn backup_omits_hook_that_others_can_change() {
+    let Some(first) = with_mail_settings("") else {
+        return;
+    };
+    let script = "cd /etc/corosync/qnetd && mkdir -m 755 hooks.d && cd hooks.d && \
+                  install -m 755 /dev/null safe && install -m 777 /dev/null open && \
+                  ln -s /nonexistent/program link";
+    first.run_ok("sh", &["-c", script]);
+    let warnings = first.run(OURS.server, &["--backup", "/etc/corosync/b"]).err;
+    assert!(warnings.contains("not include /etc/corosync/qnetd/hooks.d/open"));
+    let second = Host::new().unwrap();
+    let output = copy_identity(&first, &second);
+    assert!(
+        output.contains("link to /nonexistent/program, which"),
+        "{output}"
+    );
+    let hooks = second.run_ok("ls", &["/etc/corosync/qnetd/hooks.d"]);
+    assert_eq!(hooks, "link\nsafe\n");
 }

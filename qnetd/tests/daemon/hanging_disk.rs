@@ -27,7 +27,9 @@ fn stopping_server_serves_until_disk_responds() {
         drop(disk);
         assert_eq!(daemon.wait().0, Some(0));
         let files = fs::read_dir("/run/state").unwrap();
-        let names: Vec<_> = files.map(|file| file.unwrap().file_name()).collect();
+        let mut names: Vec<_> = files.map(|file| file.unwrap().file_name()).collect();
+        // The history has the start, unless the disk has stalled first.
+        names.retain(|name| name != "state.history");
         assert_eq!(names, ["state.json"]);
     }
 }

@@ -9,7 +9,7 @@ rebuilt_arbiter() {
     installed_machines "$small_root" || return
     all_join
     step server "echo 'COROSYNC_QNETD_OPTIONS=\"-s req -m 77\"' >/etc/default/corosync-qnetd"
-    step server 'echo to=ops@example.org >/etc/corosync/qdevice-mail.conf'
+    step server '(echo to=ops@example.org; echo from=arbiter@example.org) >/etc/corosync/qdevice-mail.conf'
     step server "ln -s /usr/share/corosync-qnetd/hooks/mail $hooks/"
     step server "printf '#!/bin/sh\\nlogger own-hook-ran\\n' | install -g coroqnetd -m 755 /dev/stdin $hooks/own"
     step server 'systemctl restart corosync-qnetd'

@@ -75,14 +75,8 @@ impl HostFiles {
             return found;
         }
         let (_, group) = owner_of(dir).ids();
-        let is_set = |file: &SavedFile| DaemonOptions::in_text(file.bytes(), NAME).is_some();
-        // The unit reads both files, and the second one wins if it sets the options.
-        for path in ["default", "sysconfig"].map(|dir| Path::new("/etc").join(dir).join(NAME)) {
-            let file = found.note(&path, read_through_link(&path, group));
-            if let Some(file) = file.filter(|it| is_set(it) || found.get(OPTIONS).is_none()) {
-                found.files.insert(OPTIONS.into(), file);
-            }
-        }
+        let options = options_in_effect();
+        found.add(OPTIONS, &options, read_through_link(&options, group));
         let mail = Path::new(MAIL_FILE);
         found.add(MAIL, mail, read_through_link(mail, group));
         if let Some(path) = registry_file(&daemon.settings) {
@@ -157,7 +151,7 @@ impl HostFiles {
     /// Puts the files in their places, if the daemon will then use the database in `dir`. Returns
     /// sentences about what it has done.
     pub(super) fn restore(&self, dir: &Path, existing: Existing) -> Result<Vec<String>, CertError> {
-        if self.files.is_empty() {
+        if self.files.is_empty() && existing == Existing::Replace {
             return Ok(vec![NO_FILES.to_owned()]);
         }
         let options = match existing {
@@ -168,7 +162,7 @@ impl HostFiles {
             Some(options) => options.settings(),
             None => Daemon::find().settings,
         };
-        if !is_same_dir(dir, Path::new(&settings.nss_db_dir)) {
+        if !self.files.is_empty() && !is_same_dir(dir, Path::new(&settings.nss_db_dir)) {
             return Ok(vec![format!(
                 "The options and hooks in the backup were not restored, because they belong to a \
                  daemon with the database {}.",
@@ -197,7 +191,7 @@ impl HostFiles {
     }
 
     fn restore_etc(&self, restore: &mut Restore, hooks: &Path) -> Result<(), CertError> {
-        let options = PathBuf::from(options_file(NAME));
+        let options = options_in_effect();
         for (name, file) in &self.files {
             let (what, path) = match (name.to_str(), name.parent(), name.file_name()) {
                 (Some(OPTIONS), ..) => ("the options", options.clone()),
@@ -297,6 +291,17 @@ impl Restore {
     }
 }
 
+/// Returns the options file. The unit reads both, and that in `/etc/sysconfig` wins if it sets the
+/// options.
+fn options_in_effect() -> PathBuf {
+    let [default, sysconfig] = ["default", "sysconfig"].map(|dir| format!("/etc/{dir}/{NAME}"));
+    let is_set = |text: Vec<u8>| DaemonOptions::in_text(&text, NAME).is_some();
+    if Path::new(&default).exists() && !fs::read(&sysconfig).is_ok_and(is_set) {
+        return default.into();
+    }
+    options_file(NAME).into()
+}
+
 fn can_write_etc() -> bool {
     geteuid().is_root() && Supervisor::find() != Supervisor::Container
 }
@@ -316,7 +321,7 @@ fn foreign_address(options: &DaemonOptions) -> Option<String> {
     Some(format!(
         "Warning: the restored options contain -l {address}. Unless that is an address of this \
          machine, change it in {} and restart the arbiter.",
-        options_file(NAME)
+        options_in_effect().display()
     ))
 }
 

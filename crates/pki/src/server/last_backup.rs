@@ -6,6 +6,7 @@
 use crate::certs::{DenyList, read_deny_list};
 use crate::server::daemon::Daemon;
 use libqdevice::base::parse_stored;
+use qdevice_system::durable;
 use qdevice_system::stored_file::{self, READABLE};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -34,7 +35,8 @@ impl LastBackup {
     pub(super) fn store(&self, dir: &Path) {
         if let Some(path) = file_for(dir) {
             let write = |file: &mut _| Ok(serde_json::to_writer(file, self)?);
-            let _ = stored_file::replace(&path, READABLE, write);
+            let _ = stored_file::replace(&path, READABLE, write)
+                .and_then(|()| durable::sync_name(&path));
         }
     }
 

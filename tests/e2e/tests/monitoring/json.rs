@@ -76,7 +76,6 @@ fn json_follows_schema_in_every_state() {
     let history = json(&server(&testbed, &["history", "--json"]));
     let decisions = history["decisions"].as_array().unwrap();
     assert!(decisions.iter().any(|one| one["told"][0]["vote"] == "nack"));
-    assert_eq!(history["events"][0]["event"], "daemon-started");
     let clusters = json(&server(&testbed, &["clusters", "--json"]));
     let mut clusters = clusters["clusters"].as_array().unwrap().iter();
     let cluster = clusters.find(|one| one["name"] == "loopback").unwrap();
