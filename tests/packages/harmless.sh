@@ -117,7 +117,7 @@ stand_ins() { # CARGO
             vendor) mkdir vendor ;;
             --edition) until [ "$1" = -o ]; do shift; done; install /bin/true "$2" ;;
             tree) mkdir -p "$CARGO_HOME/registry/src/all/some-1.0" && echo "some v1.0|MIT" ;;
-            build) for name in qnetd-tool qnetd-certutil qdevice qdevice-tool qdevice-net-certutil; do
+            build) for name in qnetd-tool qnetd-certutil qdevice qdevice-tool qdevice-net-certutil mail-hook; do
                 install -D /bin/true "${CARGO_TARGET_DIR:-target}/release/corosync-$name"; done
                 install /run/daemon "${CARGO_TARGET_DIR:-target}/release/corosync-qnetd" ;;
             esac'
