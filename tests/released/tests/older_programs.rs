@@ -126,6 +126,10 @@ fn serve(socket: &Path, replies: Replies) {
             let mut client = client.unwrap();
             let mut request = String::new();
             BufReader::new(&client).read_line(&mut request).unwrap();
+            if request.is_empty() {
+                // The tool has only asked for the process of the daemon.
+                continue;
+            }
             let unknown = || format!("Error\nNo reply is recorded for '{}'\n", request.trim());
             let reply = replies
                 .get(request.trim())
