@@ -18,7 +18,7 @@ postfix_routine() { mail_trial trixie postfix "$routine"; }
 postfix_failures() { mail_trial trixie postfix "$failures"; }
 postfix_delivery() { mail_trial trixie postfix "$delivery"; }
 postfix_planned() { mail_trial trixie postfix 'patch_day node_does_not_return'; }
-postfix_limit() { mail_trial trixie postfix death_after_outages; }
+postfix_limit() { mail_trial trixie postfix death_after_flaps; }
 
 mail_trial() { # SUITE PACKAGE CASES
     local commands=0 token name root=$roots/$1-$2-root
@@ -234,30 +234,45 @@ node_does_not_return() {
     announces "it returns" 'ok|ok|'
 }
 
-# Four splits in a row reach the limit on mails, which must not hide the death of a node.
-death_after_outages() {
-    local round begin
-    for round in 1 2 3; do
-        isolated on
-        announces "split $round" 'degraded|degraded|inquorate'
-        isolated off
+# The first four flaps reach the limit on mails, which must not hide the death of a node.
+death_after_flaps() {
+    local round name died
+    for round in $(seq 10); do
+        ip -n "$lan-server" link set node2 nomaster
+        tries=120 soon "flap $round: the arbiter loses node2" votes 1
+        [ "$round" -gt 4 ] || tries=120 soon "it is mailed" survivors_say '(degraded)'
+        ip -n "$lan-server" link set node2 master lan
+        tries=120 soon "node2 is back" votes 2
+        tries=120 soon "and has joined node1" are_together
         # The all-clear for a problem that has returned takes two minutes.
-        [ $round = 1 ] || sleep 110
-        announces "its end" 'ok|ok|ok'
+        [ "$round" -gt 3 ] || tries=400 soon "the all-clear is mailed" survivors_say '(ok)'
+        sleep 15
     done
-    splits Yes No
-    tries=600 soon "the level is ok again" on node1 \
-        'busctl get-property org.corosync.Qdevice1 /org/corosync/Qdevice1 org.corosync.Qdevice1.Net HealthLevel | grep -w ok'
-    sleep 25
-    check "the fourth all-clear is held back" last_mail_says node1 '(degraded)'
+    for name in server node1; do
+        check "$name has said how long a flap lasted" mailbox_has $name 'The problem began at .* UTC and lasted'
+        check "and has announced the limit" mailbox_has $name 'only mailed after one hour'
+    done
     forget_news
 
-    begin=$SECONDS
+    died=$EPOCHSECONDS
     loses_power node2 3
-    tries=720 soon "the death of node2 is mailed" has_news mails 'degraded|degraded|'
-    check "that took $((SECONDS - begin)) s, at most six minutes" test $((SECONDS - begin)) -le 360
+    until has_news mails 'degraded|degraded|' >/dev/null || [ $((EPOCHSECONDS - died)) -gt 960 ]; do sleep 1; done
+    check "the death of node2 is mailed" has_news mails 'degraded|degraded|'
+    check "that took $((EPOCHSECONDS - died)) s, at most 16 minutes" test $((EPOCHSECONDS - died)) -le 960
+    check "both mails name it" survivors_say 'node2 stopped responding'
+    for name in server node1; do
+        check "$name gives the time of the death" began_soon_after $name "$died"
+    done
     boots node2
     tries=120 soon "it returns" votes 2
+}
+survivors_say() { last_mail_says server "$1" && last_mail_says node1 "$1"; }
+# began_soon_after MACHINE SECONDS: the problem in its last mail began within 30 s of this time.
+began_soon_after() {
+    local began
+    began=$(mailbox "$1" | sed -n 's/^The problem began at \([0-9: -]* UTC\).*/\1/p' | tail -n 1)
+    echo "$began"
+    [ -n "$began" ] && began=$(date -d "$began" +%s) && [ "$began" -ge "$2" ] && [ "$began" -le $(($2 + 30)) ]
 }
 
 lost_arbiter() {

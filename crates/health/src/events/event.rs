@@ -2,7 +2,7 @@ use super::health::Course;
 use crate::Problem;
 use libqdevice::base::{
     AboutNode, Algorithm, Change, ClusterName, NodeId, NodeName, NodeNames, Protection, RingId,
-    TieBreaker,
+    TieBreaker, Time,
 };
 use serde::{Serialize, Serializer};
 use std::collections::BTreeSet;
@@ -56,6 +56,10 @@ pub struct Alarm {
     /// which needs no mail.
     #[serde(skip)]
     pub(super) failures: Vec<(Problem, Course)>,
+    /// The problems that are new, have changed their course or have ended, each with the time at
+    /// which its latest outage began or ended.
+    #[serde(skip)]
+    pub(super) changes: Vec<(Problem, Course, Time)>,
     /// The worst open problem in a few words. `None` in an all-clear.
     #[serde(skip)]
     pub(super) headline: Option<String>,

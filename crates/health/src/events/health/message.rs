@@ -86,6 +86,7 @@ pub(super) fn event(announcement: &Announcement, wording: &impl Wording) -> Even
         open: open.iter().map(|(problem, _)| problem.clone()).collect(),
         planned: is_planned(if open.is_empty() { news } else { open }),
         failures: announcement.failures.clone(),
+        changes: announcement.changes.clone(),
         headline: statements(open, wording).first().map(|it| it.summary(open)),
     };
     let is_unstable = news.iter().any(|(_, course)| *course == Course::Unstable)

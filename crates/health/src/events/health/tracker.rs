@@ -42,6 +42,8 @@ pub(super) struct Announcement {
     pub(super) hold: Millis,
     /// The failures that have caused the event. Empty if only planned work has begun or ended.
     pub(super) failures: Vec<(Problem, Course)>,
+    /// The news, each with the time at which the latest outage of its problem began or ended.
+    pub(super) changes: Vec<(Problem, Course, Time)>,
     pub(super) has_restarted: bool,
 }
 
@@ -199,6 +201,7 @@ impl Tracker {
             news: self.current_problems(now),
             hold: holds.max().unwrap_or(Millis(0)),
             failures: Vec::new(),
+            changes: Vec::new(),
             has_restarted: false,
         }
     }
@@ -374,6 +377,11 @@ impl Tracker {
             .news
             .retain(|(problem, _)| raised.contains(problem));
         announcement.news.extend(cleared);
+        for (problem, course) in &announcement.news {
+            let entry = self.entries.iter().find(|one| one.problem() == problem);
+            let change = entry.map(|it| (problem.clone(), *course, it.changed_at()));
+            announcement.changes.extend(change);
+        }
         self.level = announcement.level.new;
         if announcement.open.is_empty() {
             announcement.hold = held;

@@ -1,7 +1,7 @@
 //! Writes a mail. Its size is limited, because the hook receives it in environment variables.
 
-use super::message::{MINUTE, Message, in_words};
-use super::rate_limit::Wait;
+use super::message::{Calendar, MINUTE, Message, in_words};
+use super::outages::Period;
 use super::topic::Topic;
 use crate::Problem;
 use crate::events::health::Course;
@@ -23,13 +23,11 @@ pub(super) struct Cluster<'a> {
     pub(super) name: &'a str,
     pub(super) topic: &'a Topic,
     pub(super) open: Vec<(Problem, Course)>,
-    /// A time by which all of these problems had begun.
-    pub(super) began_by: Option<u64>,
     pub(super) level: HealthLevel,
     /// The problems for which the mail is a new alarm.
     pub(super) raised: BTreeSet<Problem>,
-    /// How long the rate limit will delay the next mail about one of them.
-    pub(super) next_wait: Option<Wait>,
+    /// Whether the rate limit will delay the next mail about one of them.
+    pub(super) is_limited: bool,
     pub(super) has_news: bool,
     /// Describes the present state. That takes time, so it is only done for the clusters that fit
     /// into the mail.
@@ -52,12 +50,11 @@ impl Cluster<'_> {
         format!("cluster {}: {headline} ({})", self.name, state.level.word())
     }
 
-    fn paragraph(&self, now: u64, state: &Message) -> String {
+    fn paragraph(&self, calendar: Calendar, state: &Message) -> String {
+        let now = calendar.now;
         let mut lines = Vec::new();
-        let age = self.began_by.map_or(0, |at| now.saturating_sub(at));
-        if age >= 2 * MINUTE {
-            lines.push(format!("This began at least {} ago:", in_words(age)));
-        }
+        let period = self.topic.outages().period();
+        lines.extend(period.map(|period| times(calendar, period)));
         lines.push(dated(now, state));
         // An event that has just happened needs no history.
         if self.topic.unsent().any(|news| *news != state.brief()) {
@@ -68,15 +65,8 @@ impl Cluster<'_> {
                 lines.push(format!("  {age} ago: {} ({level})", news.summary));
             }
         }
-        if let Some(wait) = self.next_wait {
-            lines.push(format!(
-                "A problem keeps returning, so its all-clear is only mailed after {} without a \
-                 failure, and until then another outage only once it has lasted {}. A worse level \
-                 is still mailed at once. Run corosync-qdevice-tool status on a node to see the \
-                 present state",
-                in_words(wait.all_clear),
-                in_words(wait.outage)
-            ));
+        if self.is_limited {
+            lines.push(LIMITED.to_owned());
         }
         lines.join("\n")
     }
@@ -85,7 +75,7 @@ impl Cluster<'_> {
 /// Writes the mail about the `due` clusters and the notices. It ends with the open problems of the
 /// `others`.
 pub(super) fn compose(
-    now: u64,
+    calendar: Calendar,
     due: &mut [Cluster<'_>],
     others: &[Cluster<'_>],
     notices: &[&Message],
@@ -107,9 +97,9 @@ pub(super) fn compose(
         paragraphs.push(format!("This arbiter has lost contact with {lost} clusters at the same time, so the fault may be on its own side. Check the \
              network connection and the firewall of this host first"));
     }
-    paragraphs.extend(notices.iter().map(|notice| dated(now, notice)));
+    paragraphs.extend(notices.iter().map(|notice| dated(calendar.now, notice)));
     for (cluster, state) in detailed.iter().zip(&states) {
-        paragraphs.push(cluster.paragraph(now, state));
+        paragraphs.push(cluster.paragraph(calendar, state));
     }
     paragraphs.extend(overview("Further clusters:", rest));
     paragraphs.extend(overview("Reported earlier, and not cleared yet:", others));
@@ -150,6 +140,30 @@ fn subject(due: &[Cluster<'_>], state: &Message, lost: usize) -> String {
     }
 }
 
+/// Returns the sentence that says when the problems of a cluster began.
+fn times(calendar: Calendar, period: Period) -> String {
+    let with_age = |at| {
+        let age = in_words(calendar.now.saturating_sub(at));
+        format!("{} ({age} ago)", calendar.time(at))
+    };
+    match period {
+        Period::Open { first_at, last_at } if last_at - first_at < MINUTE => {
+            format!("The problem began at {}.", with_age(first_at))
+        }
+        Period::Open { first_at, last_at } => format!(
+            "The oldest open problem began at {}, and the newest at {}.",
+            with_age(first_at),
+            with_age(last_at)
+        ),
+        Period::Over { began_at, ended_at } => format!(
+            "The problem began at {} and lasted {}, until {}.",
+            calendar.time(began_at),
+            in_words(ended_at.saturating_sub(began_at)),
+            calendar.time(ended_at)
+        ),
+    }
+}
+
 fn dated(now: u64, message: &Message) -> String {
     let text = message.text.as_ref().unwrap_or(&message.summary);
     if now.saturating_sub(message.at) < 2 * MINUTE {
@@ -177,6 +191,10 @@ fn overview(heading: &str, clusters: &[Cluster<'_>]) -> Option<String> {
     }
     (!clusters.is_empty()).then(|| lines.join("\n"))
 }
+
+const LIMITED: &str = "A problem keeps returning, so its all-clear is only mailed after one hour \
+    without a failure, and until then another outage only once it has lasted 15 minutes. Run \
+    corosync-qdevice-tool status on a node to see the present state";
 
 /// Number of clusters whose events a mail has in full.
 const MAX_DETAILED: usize = 10;

@@ -6,6 +6,7 @@
 //!
 //! ```text
 //! message     the texts of an event
+//! outages     when the problems began and ended
 //! topic       the mailed problems and the unsent news of one cluster
 //! rate_limit  limits the mails about a problem that keeps returning
 //! notices     events that have no all-clear
@@ -18,6 +19,7 @@
 mod compose;
 mod message;
 mod notices;
+mod outages;
 mod outbox;
 mod rate_limit;
 mod topic;

@@ -1,7 +1,7 @@
 //! Events that have no all-clear: a forced vote, an unplanned restart, and problems with
 //! certificates.
 
-use super::message::{DAY, HOUR, MINUTE, Message, WEEK};
+use super::message::{DAY, HOUR, MINUTE, Message, WEEK, utc};
 use crate::events::{EventKind, Record};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -113,14 +113,12 @@ impl Notices {
 #[expect(clippy::wildcard_enum_match_arm, reason = "no other event is a notice")]
 fn message(now: u64, record: &Record) -> Message {
     let mut message = Message::new(now, record);
+    // The mail may wait, so its own date can be later.
+    let time = utc(record.at_ms);
+    message.text = message.text.map(|text| format!("{time}: {text}"));
     let kind = &record.event.kind;
     let words = match kind {
-        EventKind::UnplannedRestart => {
-            // The mail waits, so its own date is later.
-            let time = time_of_day(record.at_ms);
-            message.text = Some(format!("{time}: {}", record.event));
-            "restarted without a clean stop"
-        }
+        EventKind::UnplannedRestart => "restarted without a clean stop",
         EventKind::ForceChanged if record.event.reason.is_some() => "the vote is no longer forced",
         EventKind::ForceChanged => "an administrator has forced the vote",
         EventKind::CertificateExpiring { .. } => "a certificate needs to be renewed",
@@ -129,13 +127,6 @@ fn message(now: u64, record: &Record) -> Message {
     };
     message.summary = format!("{words} ({})", kind.name());
     message
-}
-
-/// Formats milliseconds since 1970, as in `09:05:00 UTC`.
-fn time_of_day(at_ms: u64) -> String {
-    let hour = at_ms % DAY / HOUR;
-    let minute = at_ms % HOUR / MINUTE;
-    format!("{hour:02}:{minute:02}:{:02} UTC", at_ms % MINUTE / 1_000)
 }
 
 /// Time for which a restart waits, so that it can share a mail with the all-clear that usually

@@ -1,9 +1,9 @@
 //! Groups the news of a daemon into mails, and keeps it until a mail server has accepted it.
 
 use super::compose::{Cluster, Mail, compose};
-use super::message::{HOUR, Message, short};
+use super::message::{Calendar, HOUR, Message, short};
 use super::notices::Notices;
-use super::rate_limit::RateLimit;
+use super::rate_limit::{RateLimit, must_wait};
 use super::topic::Topic;
 use crate::Problem;
 use crate::events::health::{Course, RECONNECTING, Tracker, Troubles};
@@ -43,7 +43,6 @@ pub struct Outbox {
 struct Listed {
     name: String,
     open: Vec<(Problem, Course)>,
-    began_by: Option<u64>,
     level: HealthLevel,
     raised: BTreeSet<Problem>,
 }
@@ -216,6 +215,9 @@ impl Outbox {
             if is_news {
                 topic.queue(self.contents.next_mail, &message);
             }
+            if let Some(alarm) = alarm {
+                topic.note_times(now, clock, alarm);
+            }
             topic.set_latest(now, message);
         }
     }
@@ -250,11 +252,14 @@ impl Outbox {
         let Troubles { trackers, describe } = find_troubles();
         let troubled: Troubled<'_> = trackers.iter().map(|one| (key(one.0), *one)).collect();
         self.update_topics(now, &troubled);
-        let mail = self.write(now, &troubled, &|name, tracker| {
+        let mail = self.write(now, wall, &troubled, &|name, tracker| {
             Record::new(self.source, 0, wall.0, describe(name, tracker))
         });
         let topics = &mut self.contents.topics;
-        topics.retain(|_, topic| topic.is_unfinished());
+        // A topic without news keeps its times until its first mail has been accepted.
+        if mail.is_none() {
+            topics.retain(|_, topic| topic.is_unfinished());
+        }
         let is_waiting =
             !troubled.is_empty() || !topics.is_empty() || self.contents.notices.due_at().is_some();
         self.wake_at = is_waiting.then(|| now.after(LOOK_AGAIN));
@@ -267,10 +272,11 @@ impl Outbox {
     /// Gives each troubled cluster a topic, and drops the topics of clusters that the arbiter has
     /// forgotten without a last event.
     fn update_topics(&mut self, now: Time, troubled: &Troubled<'_>) {
+        let clock = self.clock(now);
         let topics = &mut self.contents.topics;
         for (name, (_, tracker)) in troubled {
             let topic = topics.entry(name.clone()).or_default();
-            topic.forget_closed(tracker);
+            topic.follow(now, clock, tracker);
         }
         topics
             .retain(|name, topic| troubled.contains_key(name) || topic.latest(now, None).is_some());
@@ -280,6 +286,7 @@ impl Outbox {
     fn write(
         &self,
         now: Time,
+        wall: Moment,
         troubled: &Troubled<'_>,
         describe: &dyn Fn(&ClusterName, &Tracker) -> Record,
     ) -> Option<(Mail, Vec<Listed>)> {
@@ -299,11 +306,11 @@ impl Outbox {
         // An all-clear that the rate limit delays does not go along. Two flapping clusters would
         // otherwise keep ending each other's pause.
         others.retain(|one| !one.open.is_empty());
-        let mail = compose(clock, &mut due, &others, &notices.unsent());
+        let calendar = Calendar { now: clock, wall };
+        let mail = compose(calendar, &mut due, &others, &notices.unsent());
         let listed = due.into_iter().map(|one| Listed {
             name: one.name.to_owned(),
             open: one.open,
-            began_by: one.began_by,
             level: one.level,
             raised: one.raised,
         });
@@ -347,16 +354,17 @@ impl Outbox {
                 raised.clear();
             }
             let is_held = |problem: &_| {
-                let wait = limit.and_then(|it| it.wait(clock, level, problem));
-                wait.is_some_and(|wait| topic.must_wait(clock, wait, problem, &open))
+                let course = open.iter().find(|(one, _)| one == problem).map(|one| one.1);
+                let outage = topic.outages().get(problem);
+                limit.is_some_and(|it| it.applies(clock, level, problem))
+                    && outage.is_some_and(|it| must_wait(clock, it, course))
             };
             let has_news = topic.has_news(now, tracker, is_held);
-            let next_wait = |problem| limit?.next_wait(clock, problem);
+            let is_limited = |problem| limit.is_some_and(|it| it.applies_next(clock, problem));
             clusters.push(Cluster {
                 open,
-                began_by: tracker.and_then(|it| topic.began_by(now, clock, it)),
                 level,
-                next_wait: raised.iter().filter_map(next_wait).max(),
+                is_limited: raised.iter().any(is_limited),
                 raised,
                 has_news,
                 name,
@@ -406,7 +414,7 @@ impl Outbox {
                 limit.on_delivered(clock, one.level, one.raised);
             }
             let topic = topics.entry(one.name).or_default();
-            topic.on_delivered(clock, next_mail, one.open, one.began_by);
+            topic.on_delivered(clock, next_mail, one.open);
         }
         limits.retain(|_, limit| limit.forget(clock));
         self.contents.notices.on_delivered(next_mail);

@@ -1,12 +1,13 @@
 //! Limits the mails about a problem that keeps returning.
 //!
-//! After the fourth alarm about a problem within a day, only a change that lasts is mailed. An
-//! all-clear has to last longer than an outage, because the next short outage would cost another
-//! alarm. Nothing waits while the level is worse than in the last mail, so the last mail is never
-//! an all-clear during an outage.
+//! After the fourth alarm about a problem within a day, an outage is mailed once it has lasted 15
+//! minutes, and the all-clear after one quiet hour. Nothing waits while the level is worse than in
+//! the last mail, so the last mail is never an all-clear during an outage.
 
 use super::message::{DAY, HOUR, MINUTE};
+use super::outages::Outage;
 use crate::Problem;
+use crate::events::health::Course;
 use libqdevice::report::HealthLevel;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -20,44 +21,20 @@ pub(super) struct RateLimit {
     alarms: Vec<(Problem, Vec<u64>)>,
 }
 
-/// How long a change of a problem must last before it is mailed.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Wait {
-    pub(super) outage: u64,
-    pub(super) all_clear: u64,
-}
-
-impl Wait {
-    /// Returns the wait after this many alarms within a day. `None` below the limit.
-    const fn after(alarms: usize) -> Option<Self> {
-        let (outage, all_clear) = match alarms {
-            // The drill in the guide raises the same alarm twice, and the next failure gets its
-            // all-clear too.
-            0..=3 => return None,
-            4 => (5 * MINUTE, 30 * MINUTE),
-            5 => (30 * MINUTE, 6 * HOUR),
-            MAX_ALARMS.. => (6 * HOUR, 12 * HOUR),
-        };
-        Some(Self { outage, all_clear })
-    }
-}
-
 impl RateLimit {
     pub(super) const NEW: Self = Self {
         level: HealthLevel::Ok,
         alarms: Vec::new(),
     };
 
-    /// Returns the wait for news about a problem. `level` is the present level of the cluster.
-    ///
-    /// `None` if the news can be mailed at once.
-    pub(super) fn wait(&self, now: u64, level: HealthLevel, problem: &Problem) -> Option<Wait> {
-        Wait::after(self.recent_alarms(now, problem)).filter(|_| level <= self.level)
+    /// Whether news about a problem may have to wait. `level` is the present level of the cluster.
+    pub(super) fn applies(&self, now: u64, level: HealthLevel, problem: &Problem) -> bool {
+        self.recent_alarms(now, problem) >= MAX_ALARMS && level <= self.level
     }
 
-    /// Returns the wait that would follow another alarm about this problem.
-    pub(super) fn next_wait(&self, now: u64, problem: &Problem) -> Option<Wait> {
-        Wait::after(self.recent_alarms(now, problem) + 1)
+    /// Whether the limit would apply after another alarm about this problem.
+    pub(super) fn applies_next(&self, now: u64, problem: &Problem) -> bool {
+        self.recent_alarms(now, problem) + 1 >= MAX_ALARMS
     }
 
     /// Records a delivered mail with alarms about the `raised` problems.
@@ -90,13 +67,30 @@ impl RateLimit {
     }
 }
 
+/// Whether the news about a problem that has reached the limit must still wait. `course` is `None`
+/// unless the problem is present or is expected to return.
+pub(super) fn must_wait(now: u64, outage: &Outage, course: Option<Course>) -> bool {
+    match outage.ended_at {
+        Some(ended_at) => is_within(QUIET, ended_at, now),
+        None if course == Some(Course::Lasting) => is_within(LASTING, outage.began_at, now),
+        None => true,
+    }
+}
+
 /// A time in the future comes from a damaged file, and must not hold back any mail.
-pub(super) fn is_within(span: u64, at: u64, now: u64) -> bool {
+fn is_within(span: u64, at: u64, now: u64) -> bool {
     now.checked_sub(at).is_some_and(|age| age < span)
 }
 
-/// Further alarms do not lengthen the wait.
-const MAX_ALARMS: usize = 6;
+/// Alarms within a day that start the limit. The drill in the guide raises the same alarm twice,
+/// and the next failure gets its all-clear too.
+const MAX_ALARMS: usize = 4;
+
+/// How long an outage must last to be mailed despite the limit.
+const LASTING: u64 = 15 * MINUTE;
+
+/// How long a problem that has reached the limit must stay away to get its all-clear.
+const QUIET: u64 = HOUR;
 
 /// Limit for the problems of one cluster, because a client can report any node ids.
 const MAX_PROBLEMS: usize = 128;

@@ -1,8 +1,9 @@
 //! The mailed problems and the unsent news of one cluster.
 
 use super::message::{DAY, Message, WEEK};
-use super::rate_limit::{Wait, is_within};
+use super::outages::Outages;
 use crate::Problem;
+use crate::events::Alarm;
 use crate::events::health::{Course, Tracker};
 use libqdevice::base::{Millis, Time};
 use serde::{Deserialize, Serialize};
@@ -25,7 +26,10 @@ pub(super) struct Topic {
     mailed: Vec<(Problem, Course)>,
     /// `None` unless the last delivered mail has left a problem open.
     remind_at: Option<u64>,
-    /// A time by which all mailed problems had begun. A tracker forgets that at a restart.
+    #[serde(default, skip_serializing_if = "Outages::is_empty")]
+    outages: Outages,
+    /// A time by which all mailed problems had begun, in the files of 4.0.0-rc.10, which have no
+    /// `outages`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     began_by: Option<u64>,
 }
@@ -91,19 +95,42 @@ impl Topic {
         self.latest = self.latest.as_ref().map(Message::brief);
     }
 
-    /// Whether the last unsent change of a problem is too recent for the rate limit.
-    pub(super) fn must_wait(
-        &self,
-        now: u64,
-        wait: Wait,
-        problem: &Problem,
-        open: &[(Problem, Course)],
-    ) -> bool {
-        let is_down = open.contains(&(problem.clone(), Course::Lasting));
-        let span = if is_down { wait.outage } else { wait.all_clear };
-        let concerns = |news: &&Message| news.failures.iter().any(|(one, _)| one == problem);
-        let mut changes = self.unsent().filter(concerns);
-        changes.any(|news| is_within(span, news.at, now))
+    pub(super) const fn outages(&self) -> &Outages {
+        &self.outages
+    }
+
+    /// Records the times in an event. `clock` is `now` on the clock of the outbox.
+    pub(super) fn note_times(&mut self, now: Time, clock: u64, alarm: &Alarm) {
+        self.adopt_earlier_time();
+        for (problem, course, at) in &alarm.changes {
+            let at = clock.saturating_sub(now.since(*at));
+            self.outages.record(problem, *course, at);
+        }
+        self.outages
+            .close_others(clock, |problem| alarm.open.contains(problem));
+    }
+
+    /// Catches up with the changes that no event has brought, such as planned work that began
+    /// before this topic existed.
+    pub(super) fn follow(&mut self, now: Time, clock: u64, tracker: &Tracker) {
+        self.adopt_earlier_time();
+        for entry in tracker.current(now) {
+            if self.outages.get(entry.problem()).is_none() {
+                let at = clock.saturating_sub(now.since(entry.changed_at()));
+                self.outages.record(entry.problem(), entry.course(now), at);
+            }
+        }
+        self.outages
+            .close_others(clock, |problem| tracker.is_open(problem));
+        self.mailed.retain(|(problem, _)| tracker.is_open(problem));
+    }
+
+    fn adopt_earlier_time(&mut self) {
+        if let Some(at) = self.began_by.take() {
+            for (problem, course) in &self.mailed {
+                self.outages.record(problem, *course, at);
+            }
+        }
     }
 
     /// Whether the cluster needs a mail other than a reminder. `is_held` says which problems
@@ -151,44 +178,19 @@ impl Topic {
             .collect()
     }
 
-    /// Returns a time by which all open problems had begun. `None` if none is open.
-    ///
-    /// `clock` is `now` on the clock of the outbox.
-    pub(super) fn began_by(&self, now: Time, clock: u64, tracker: &Tracker) -> Option<u64> {
-        let changed_at = tracker
-            .current(now)
-            .iter()
-            .map(|it| it.changed_at())
-            .max()?;
-        let observed = clock.saturating_sub(now.since(changed_at));
-        match self.began_by {
-            Some(mailed) if self.raised(&tracker.current_problems(now)).is_empty() => {
-                Some(mailed.min(observed))
-            }
-            Some(_) | None => Some(observed),
-        }
-    }
-
-    pub(super) fn forget_closed(&mut self, tracker: &Tracker) {
-        self.mailed.retain(|(problem, _)| tracker.is_open(problem));
-    }
-
     /// Handles the delivery of a mail that has listed the `open` problems. News for `next_mail` has
     /// arrived while it was on its way.
-    pub(super) fn on_delivered(
-        &mut self,
-        now: u64,
-        next_mail: u64,
-        open: Vec<(Problem, Course)>,
-        began_by: Option<u64>,
-    ) {
+    pub(super) fn on_delivered(&mut self, now: u64, next_mail: u64, open: Vec<(Problem, Course)>) {
         let had_news =
             open != self.mailed || self.unsent.iter().any(|(mail, _)| *mail != next_mail);
         let pause = if had_news { DAY } else { WEEK };
         self.unsent.retain(|(mail, _)| *mail == next_mail);
         self.remind_at = (!open.is_empty()).then_some(now + pause);
         self.mailed = open;
-        self.began_by = began_by;
+        self.outages.forget_ended(|problem| {
+            let unsent = self.unsent.iter().flat_map(|(_, news)| &news.failures);
+            unsent.chain(&self.mailed).any(|(one, _)| one == problem)
+        });
         // A delivered alarm is not needed again, because a reminder gets a new text.
         let is_delivered = self.unsent.is_empty();
         self.latest

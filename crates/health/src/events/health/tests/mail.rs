@@ -179,7 +179,8 @@ fn unplanned_restart_is_explained_with_its_time() {
         "restarted without a clean stop (unplanned-restart)"
     );
     assert!(
-        mail.text.starts_with("08:01:05 UTC: This daemon"),
+        mail.text
+            .starts_with("2027-01-15 08:01:05 UTC: This daemon"),
         "{mail:?}"
     );
 }
@@ -269,7 +270,7 @@ fn reminder_follows_after_a_day_and_then_weekly() {
     let expect_age = |world: &World, age: &str| {
         for host in [N2, ARBITER] {
             let text = &world.mailboxes[host].mails[0].text;
-            let start = format!("This began at least {age} ago:\nCluster K");
+            let start = format!("The problem began at 2027-01-15 08:01:01 UTC ({age} ago).\n");
             assert!(text.starts_with(&start), "{text}");
         }
     };
@@ -287,15 +288,74 @@ fn reminder_follows_after_a_day_and_then_weekly() {
     assert_eq!(world.events.map(|events| events.len()), [0, 1, 1]);
 }
 
+/// Returns the first line of each mail of a host, without the date.
+fn times(world: &World, host: usize) -> Vec<String> {
+    let mails = world.mailboxes[host].mails.iter();
+    let lines = mails.map(|mail| mail.text.lines().next().unwrap());
+    lines.map(|it| it.replace("2027-01-15 ", "")).collect()
+}
+
 #[test]
-fn new_problem_does_not_inherit_an_age() {
+fn each_problem_has_its_own_start() {
     let mut world = World::healthy();
     world.is_off[N1] = true;
     world.run(600);
     world.flap(&[N2], 60, 0);
-    let mails = &world.mailboxes[N2].mails;
-    assert!(mails.len() > 1);
-    assert!(mails.iter().all(|mail| mail.text.starts_with("Cluster K")));
+    assert_eq!(
+        times(&world, N2),
+        [
+            "The problem began at 08:01:08 UTC (10 s ago).",
+            "The oldest open problem began at 08:01:08 UTC (10 minutes ago), and the newest at \
+             08:11:13 UTC (0 s ago)."
+        ]
+    );
+}
+
+#[test]
+fn all_clear_gives_the_length_despite_a_restart() {
+    let mut world = World::healthy();
+    world.flap(&[N2], 300, 0);
+    world.is_cut[N2] = true;
+    world.start(N2);
+    world.flap(&[N2], 300, 60);
+    assert_eq!(
+        times(&world, N2),
+        [
+            "The problem began at 08:01:13 UTC (10 s ago).",
+            "The problem began at 08:01:13 UTC and lasted 9 minutes, until 08:11:04 UTC."
+        ]
+    );
+
+    world.mails();
+    world.run(3_600);
+    world.flap(&[N2], 60, 60);
+    assert_eq!(
+        times(&world, N2)[1],
+        "The problem began at 09:12:13 UTC and lasted 51 s, until 09:13:04 UTC."
+    );
+}
+
+#[test]
+fn start_stored_by_rc10_is_kept() {
+    let mut world = World::healthy();
+    world.is_off[N2] = true;
+    world.run(60);
+    world.shut_down(N1);
+    world.mails();
+    let file = &mut world.mailboxes[N1].file;
+    let mut stored: Value = serde_json::from_slice(file).unwrap();
+    let topic = stored["outbox"]["topics"]["K"].as_object_mut().unwrap();
+    topic.remove("outages").unwrap();
+    topic.insert("began_by".to_owned(), json!(1_800_000_000_000_u64));
+    *file = serde_json::to_vec(&stored).unwrap();
+    world.start(N1);
+    world.run(600);
+    world.start(N2);
+    world.run(60);
+    assert_eq!(
+        times(&world, N1),
+        ["The problem began at 08:00:00 UTC and lasted 12 minutes, until 08:12:03 UTC."]
+    );
 }
 
 #[test]

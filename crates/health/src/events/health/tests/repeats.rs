@@ -24,7 +24,7 @@ fn limited_world() -> World {
         let warns = mailbox
             .mails
             .iter()
-            .map(|it| it.text.contains("after 30 minutes"));
+            .map(|it| it.text.contains("after one hour"));
         assert!(warns.eq([false; 6].into_iter().chain([true])));
     }
     assert_eq!(world.mails()[N2], [LOST; 4].join(" | ok | "));
@@ -86,11 +86,11 @@ fn row_of_failures_survives_restarts() {
 }
 
 #[test]
-fn all_clear_waits_longer_after_each_alarm() {
+fn all_clear_follows_one_quiet_hour() {
     let mut world = limited_world();
     world.start(N2);
     world.start(ARBITER);
-    world.run(24 * 60);
+    world.run(54 * 60);
     assert_eq!(world.mails(), [""; 3]);
     world.run(120);
     assert_eq!(world.mails(), ["ok"; 3]);
@@ -101,7 +101,6 @@ fn all_clear_waits_longer_after_each_alarm() {
     for _ in 0..7 {
         world.flap(&[N2], 60, HOUR - 60);
     }
-    world.run(5 * HOUR);
     assert_eq!(world.mails(), [""; 3]);
     world.run(120);
     let text = &world.mailboxes[N2].mails[0].text;
@@ -113,73 +112,67 @@ fn all_clear_waits_longer_after_each_alarm() {
     assert_eq!(world.mails()[N2], format!("{LOST} | ok"));
 }
 
-/// Returns a world that has mailed the sixth alarm of the day about the link of n2, which is up
-/// again.
-fn world_after_six_alarms() -> World {
-    let mut world = limited_world();
-    world.flap(&[N2], 6 * 60, 300);
-    world.flap(&[N2], 31 * 60, 300);
-    assert_eq!(world.mails()[N2], [LOST; 2].join(" | "));
-    world
-}
-
 #[test]
-fn seventh_outage_is_mailed_after_six_hours() {
-    for (seconds, mails) in [(6 * HOUR - 60, ""), (6 * HOUR + 60, LOST)] {
-        let mut world = world_after_six_alarms();
-        world.flap(&[N2], seconds, 0);
-        assert_eq!(world.mails()[N2], mails, "{seconds} s");
+fn every_outage_of_fifteen_minutes_is_mailed() {
+    let mut world = limited_world();
+    for _ in 0..10 {
+        world.flap(&[N2], 14 * 60, 300);
+        assert_eq!(world.mails(), [""; 3]);
+        world.flap(&[N2], 16 * 60, 300);
+        assert_eq!(world.mails()[N2], LOST);
     }
 }
 
+/// The shorter pauses make the problem unstable, so its last outage is announced late.
 #[test]
-fn sixth_all_clear_is_mailed_after_twelve_hours() {
-    let mut world = world_after_six_alarms();
-    world.run(12 * HOUR - 360);
-    assert_eq!(world.mails(), [""; 3]);
-    world.run(120);
-    assert_eq!(world.mails(), ["ok"; 3]);
-}
-
-#[test]
-fn short_outages_do_not_hide_a_death() {
-    for minutes in [6, 20, 60, 240, 360] {
+fn death_after_flaps_is_mailed_within_16_minutes() {
+    for pause in [35, 150, 360, 1_200, HOUR + 300, 4 * HOUR] {
         let mut world = World::healthy();
-        for _ in 0..8 {
-            world.flap(&[RING], 35, 60 * minutes);
+        for up in [360; 4].into_iter().chain([pause; 5]).chain([35]) {
+            world.flap(&[RING], 35, up);
         }
-        world.flap(&[RING], 35, 35);
         world.mails();
         world.is_off[N2] = true;
-        world.run(31 * 60);
-        assert_eq!(world.mails(), [MISSING, "", MISSING], "{minutes} minutes");
-    }
-}
-
-#[test]
-fn one_episode_delays_mail_by_minutes() {
-    let mut world = World::healthy();
-    for down in [25, 25, 25, 25, 140] {
-        world.flap(&[N1, N2], down, 22);
-    }
-    world.run(270);
-    world.mails();
-    world.flap(&[N1, N2], 6 * 60, 0);
-    assert_eq!(world.mails(), [LOST, LOST, "gone cluster-lost"]);
-}
-
-/// Each outage follows an all-clear, and costs three mails because the ring outlasts the arbiter.
-#[test]
-fn outages_after_all_clears_cause_no_flood() {
-    for gaps in [&[6 * HOUR; 3][..], &[6 * HOUR, 12 * HOUR]] {
-        let mut world = World::healthy();
-        world.ring_timeout = 66;
-        for gap in [0, 0, 0, HOUR / 2].iter().chain(gaps).chain(&[0]) {
-            world.flap(&[N2, RING], 100, gap + 400);
+        world.run(16 * 60);
+        let mails = world.mails();
+        for host in [N1, ARBITER] {
+            assert!(
+                mails[host].ends_with("node-missing"),
+                "{pause} s: {mails:?}"
+            );
         }
-        let most = world.mailboxes.iter().map(|it| it.mails.len()).max();
-        assert!((Some(15)..=Some(20)).contains(&most), "{most:?}");
     }
+}
+
+#[test]
+fn restarts_do_not_prolong_the_fifteen_minutes() {
+    let mut world = limited_world();
+    world.is_cut[N2] = true;
+    for _ in 0..4 {
+        world.run(60);
+        world.start(N2);
+        world.run(180);
+    }
+    assert_eq!(world.mails()[N2], LOST);
+}
+
+/// The outbox keeps only a few events, so those of the second problem displace that of the first.
+#[test]
+fn flaps_of_another_problem_delay_no_all_clear() {
+    let mut world = World::healthy();
+    for _ in 0..4 {
+        world.flap(&[N1], 60, 300);
+    }
+    for link in [N2, N2, N2, N2, N2, N1] {
+        world.flap(&[link], 60, 300);
+    }
+    world.mails();
+    for _ in 0..9 {
+        world.flap(&[N2], 60, 300);
+    }
+    assert_eq!(world.mails()[ARBITER], "");
+    world.run(120);
+    assert_eq!(world.mails()[ARBITER], "ok");
 }
 
 #[test]
