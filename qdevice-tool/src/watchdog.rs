@@ -64,7 +64,9 @@ pub(crate) fn shortfall(
         Ok(Watchdog {
             disk: Some(disk), ..
         }) => Fix::new([
-            Step::ByHand(format!("set stonith-timeout above {twice}")),
+            Step::ByHand(format!(
+                "set stonith-timeout above {twice}, and fencing-timeout if the cluster has that property"
+            )),
             Step::StopCluster,
             Step::ByHand(format!(
                 "run sbd -d {disk} -1 {needed} -4 {twice} create on one node, and repeat this for each additional disk"
@@ -126,5 +128,8 @@ mod tests {
         };
         let fix = shortfall(&sbd, &running, Millis(30_000)).unwrap().fix;
         assert!(fix.contains("sbd -d /dev/second -1 35"), "{fix}");
+        for property in ["stonith-timeout", "fencing-timeout"] {
+            assert!(fix.contains(property), "{fix}");
+        }
     }
 }

@@ -162,7 +162,7 @@ small_root() { made_root "$small_root" bookworm corosync,libnss3-tools; }
 machines_have() {
     trial_root=$roots/$(printf '%s-' ssh "$@")root
     made_root "$trial_root" bookworm "$(printf '%s,' corosync libnss3-tools "$@")openssh-server" '
-        for unit in ssh pcsd pcsd-ruby pacemaker man-db.timer firewalld ufw systemd-timesyncd prometheus prometheus-node-exporter; do
+        for unit in ssh pcsd pcsd-ruby pacemaker sbd man-db.timer firewalld ufw systemd-timesyncd prometheus prometheus-node-exporter; do
             [ -z "$(systemctl list-unit-files --no-legend "$unit" "$unit.service")" ] || systemctl disable --quiet "$unit"
         done'
 }
