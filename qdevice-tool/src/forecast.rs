@@ -116,7 +116,7 @@ fn now(names: &NodeNames, forecast: &Forecast) -> Option<String> {
     let fatal: Vec<String> = forecast
         .predictions
         .iter()
-        .filter(|one| one.go_on.is_empty() && !one.stop.is_empty())
+        .filter(|one| one.go_on.is_empty() && one.may_go_on.is_empty() && !one.stop.is_empty())
         .filter_map(|one| subject(names, forecast, &one.failure))
         .collect();
     let fatal = match &fatal[..] {
@@ -161,7 +161,7 @@ fn subject(names: &NodeNames, forecast: &Forecast, failure: &SingleFailure) -> O
 
 /// Describes the effect of a failure on the nodes, and on the guests of Proxmox VE.
 fn effect(names: &NodeNames, forecast: &Forecast, prediction: &Prediction) -> String {
-    let mut text = effect_on_quorum(names, prediction);
+    let mut text = effect_on_quorum(names, prediction) + &doubt(names, prediction);
     if !forecast.has_proxmox_ha {
         return text;
     }
@@ -193,7 +193,7 @@ fn effect_on_quorum(names: &NodeNames, prediction: &Prediction) -> String {
     let go_on = |nodes: &[NodeId]| words::verb(nodes, "continues", "continue");
     let stop = |nodes: &[NodeId]| words::verb(nodes, "stops", "stop");
     if prediction.serving_parts() > 1 {
-        return "both halves continue: split brain".to_owned();
+        return SPLIT_BRAIN.to_owned();
     }
     match (&prediction.go_on[..], &prediction.stop[..]) {
         ([], []) => "no node is left".to_owned(),
@@ -231,6 +231,27 @@ fn effect_on_quorum(names: &NodeNames, prediction: &Prediction) -> String {
         }
     }
 }
+
+/// Gives the other outcome of a failure, if it depends on where the vote of a member comes from.
+fn doubt(names: &NodeNames, prediction: &Prediction) -> String {
+    let nodes = &prediction.may_go_on;
+    if nodes.is_empty() {
+        return String::new();
+    }
+    let other = Prediction {
+        go_on: [&prediction.go_on[..], nodes].concat(),
+        ..prediction.clone()
+    };
+    let outcome = if other.serving_parts() > 1 {
+        SPLIT_BRAIN
+    } else {
+        words::verb(nodes, "it continues", "they continue")
+    };
+    let who = words::nodes(names, nodes);
+    format!("; but if the vote of {who} comes from another arbiter, {outcome}")
+}
+
+const SPLIT_BRAIN: &str = "both halves continue: split brain";
 
 /// Names nodes that have the same fate.
 fn together(names: &NodeNames, nodes: &[NodeId]) -> String {
@@ -335,6 +356,27 @@ mod tests {
         );
         let depends = "  depends on the heuristics: the half with better results continues after about 7 s; with equal results, db1\n";
         assert!(text.contains(depends), "{text}");
+    }
+
+    #[test]
+    fn gives_both_outcomes_of_vote_that_may_be_kept() {
+        let split = json!({"kind": "split", "parts": [[1], [2]]});
+        let mut rows = [
+            prediction(&json!({"kind": "node", "node": 1}), &[], 0, &[2], 2200),
+            prediction(&split, &[1], 2200, &[2], 2200),
+        ];
+        for row in &mut rows {
+            row["may_go_on"] = json!([2]);
+        }
+        let text = shown(&json!([3]), &json!(rows));
+        let doubt = "but if the vote of node 2 comes from another arbiter";
+        for row in [
+            format!("node 2 stops after about 2 s; {doubt}, it continues\n"),
+            format!("node 2 stops; {doubt}, both halves continue: split brain\n"),
+        ] {
+            assert!(text.contains(&row), "{text}");
+        }
+        assert!(!text.contains("everything stops"), "{text}");
     }
 
     #[test]

@@ -75,7 +75,17 @@ pub fn forecast_with_split(
     } else {
         reachable.len()
     };
-    let now = State::now(status, quorum, reached, |_| status.heuristics.latest);
+    // A vote that a member may have kept looks the same as that of another arbiter.
+    let long_apart = status.long_apart();
+    let apart = if status.keeps_vote {
+        &[]
+    } else {
+        &long_apart[..]
+    };
+    let latest = |_| status.heuristics.latest;
+    let now = State::now(status, quorum, reached, apart, latest);
+    let if_not_kept =
+        (apart != long_apart).then(|| State::now(status, quorum, reached, &long_apart, latest));
     // The other nodes do not report their results to this one, and every split runs the heuristics
     // again.
     let depends_on_heuristics = |failure: &SingleFailure| {
@@ -90,7 +100,8 @@ pub fn forecast_with_split(
                     Heuristics::Fail
                 }
             };
-            cluster.quorate(&cluster.after(&State::now(status, quorum, reached, result), failure))
+            let now = State::now(status, quorum, reached, apart, result);
+            cluster.quorate(&cluster.after(&now, failure))
         };
         status.heuristics.mode != HeuristicsMode::Off
             && parts.iter().map(winners).collect::<BTreeSet<_>>().len() > 1
@@ -117,6 +128,11 @@ pub fn forecast_with_split(
     let mut predictions = predict_all(&cluster, &times, &now, failures);
     for prediction in &mut predictions {
         prediction.depends_on_heuristics = depends_on_heuristics(&prediction.failure);
+        if let Some(other) = &if_not_kept {
+            let quorate = cluster.quorate(&cluster.after(other, &prediction.failure));
+            let stopping = prediction.stop.iter().copied();
+            prediction.may_go_on = stopping.filter(|node| quorate.contains(node)).collect();
+        }
     }
     let unreachable = servers.iter().filter(|server| !server.is_connected());
     Forecast {
@@ -188,6 +204,7 @@ fn predict(cluster: &Cluster, times: &Times, now: &State, failure: SingleFailure
             resume.range()
         },
         depends_on_heuristics: false,
+        may_go_on: Vec::new(),
         stop_ms: (!stop.is_empty()).then_some(end),
         next_stops_all: cluster.is_fragile(&next),
         go_on: go_on.into_iter().collect(),

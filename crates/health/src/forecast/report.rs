@@ -56,6 +56,10 @@ pub struct Prediction {
     pub depends_on_heuristics: bool,
     /// Other nodes that still run. They lose their quorum.
     pub stop: Vec<NodeId>,
+    /// Nodes in `stop` that stay quorate if their vote comes from another arbiter. With `lms` and
+    /// `wait_for_all`, this node cannot tell such a vote from one that they have kept.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub may_go_on: Vec<NodeId>,
     /// Expected time until the nodes in `stop` lose their quorum. It varies with `resume_ms`.
     /// `null` if there are none.
     pub stop_ms: Option<u64>,

@@ -68,21 +68,16 @@ pub(super) struct Role {
 }
 
 impl State {
-    /// Returns the current state of the partition of this node.
+    /// Returns the current state of the partition of this node. Those of the members in `apart`
+    /// that have a vote get it from another arbiter.
     pub(super) fn now(
         status: &DeviceReport,
         quorum: &QuorumView,
         servers: usize,
+        apart: &[NodeId],
         heuristics: impl Fn(NodeId) -> Heuristics,
     ) -> Self {
         let members: BTreeSet<NodeId> = status.membership.iter().copied().collect();
-        // A vote that a member may have kept does not imply a second arbiter. The health in
-        // the forecast mentions both explanations.
-        let apart = if status.keeps_vote {
-            Vec::new()
-        } else {
-            status.long_apart()
-        };
         let voters = members.iter().filter(|node| quorum.has_vote(**node));
         let (elsewhere, mut devices): (BTreeSet<NodeId>, BTreeSet<NodeId>) =
             voters.partition(|node| apart.contains(node));

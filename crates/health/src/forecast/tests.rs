@@ -366,11 +366,20 @@ fn vote_that_may_be_kept_is_reported_as_a_risk() {
     sample.status["at_ms"] = json!(60_000);
     sample.status["link"]["echo_reply_at_ms"] = json!(60_000);
     let halves = |sample: &Sample| sample.forecast().predictions.pop().unwrap().serving_parts();
+    let doubts = |sample: &Sample| -> Vec<Vec<NodeId>> {
+        let rows = sample.forecast().predictions.into_iter();
+        rows.map(|row| row.may_go_on).collect()
+    };
     assert_eq!(halves(&sample), 2);
+    assert_eq!(doubts(&sample).concat(), []);
     sample.status["keeps_vote"] = json!(true);
-    assert_eq!(halves(&sample), 1);
+    // The rows are node 1, node 2, the arbiter and the split.
+    let second = [NodeId(2)];
+    assert_eq!(doubts(&sample), [&second[..], &[], &[], &second]);
     let text = sample.forecast().health.unwrap().finding.text;
     assert!(text.ends_with("could leave both halves quorate"), "{text}");
+    sample.quorum["nodes"][1]["device"] = json!(["registered", "alive"]);
+    assert_eq!(doubts(&sample).concat(), []);
 }
 
 #[test]
@@ -451,6 +460,10 @@ fn model(sample: &Sample) -> (Cluster, Times, State) {
     let status: DeviceReport = serde_json::from_value(sample.status.clone()).unwrap();
     let quorum = serde_json::from_value(sample.quorum.clone()).unwrap();
     let servers = status.all_servers().len();
+    let mut apart = status.long_apart();
+    if status.keeps_vote {
+        apart.clear();
+    }
     let hosting = sample.site.servers_on_nodes.values().copied().collect();
     (
         Cluster::new(&status, &quorum, servers, hosting),
@@ -459,7 +472,7 @@ fn model(sample: &Sample) -> (Cluster, Times, State) {
             &quorum,
             &serde_json::from_value(sample.heuristics.clone()).unwrap(),
         ),
-        State::now(&status, &quorum, servers, |_| Heuristics::Undefined),
+        State::now(&status, &quorum, servers, &apart, |_| Heuristics::Undefined),
     )
 }
 
@@ -481,6 +494,7 @@ fn forecast_equals_that_of_all_pairs_of_failures() {
             let plain = Prediction {
                 next_stops_all: expected,
                 depends_on_heuristics: prediction.depends_on_heuristics,
+                may_go_on: prediction.may_go_on.clone(),
                 ..predict(&cluster, &times, &now, prediction.failure.clone())
             };
             assert_eq!(prediction, plain, "seed {seed}");
