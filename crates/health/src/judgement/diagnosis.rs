@@ -83,6 +83,11 @@ impl<'a> Diagnosis<'a> {
         self.case.is_cut_off()
     }
 
+    /// Whether the fault may be in the network connection of this node.
+    pub(crate) fn hears_no_host(&self) -> bool {
+        self.case.hears_no_host()
+    }
+
     fn shown(&self) -> impl Iterator<Item = &Match> {
         self.matches
             .iter()

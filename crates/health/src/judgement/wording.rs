@@ -105,7 +105,7 @@ impl Case<'_> {
             lost.remedy
         } else {
             let start = format!("{}, or {}", self.nodes(&self.absent), lost.remedy);
-            if lost.code == Code::NoArbiter && self.is_cut_off() {
+            if lost.code == Code::NoArbiter && self.hears_no_host() {
                 let check = "check this node's network first, as it has no contact with another node or an arbiter";
                 by_hand(format!("{check}. If the network is fine, start {start}"))
             } else {

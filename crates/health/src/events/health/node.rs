@@ -4,6 +4,7 @@ use super::message::{event, last_event, unstable_finding};
 use super::node_view::{Link, NodeView};
 use super::peers::Peers;
 use super::tracker::{StoredProblems, Tracker};
+use crate::Problem;
 use crate::checks::Finding;
 use crate::events::Event;
 use crate::judgement::Diagnosis;
@@ -175,6 +176,11 @@ impl NodeHealth {
         self.peers.set_absent(now, &report.absent());
         let view = self.view(report);
         let problems = view.problems(now, &tracker);
+        // Any event would now announce the return of a quorum that may be about to end.
+        let must_wait = tracker.is_open(&Problem::NoQuorum)
+            && view.is_quorum_outdated()
+            && !report.ring_stalled;
+        tracker.set_postponed(now, must_wait);
         let event = tracker
             .update(now, &problems)
             .map(|news| event(&news, &view));

@@ -13,8 +13,8 @@ use crate::Problem::{
 };
 use crate::judgement::ExclusionAdvice as _;
 use crate::judgement::{BROKEN_LINK_FIX, Condition, Diagnosis, apart_fix, node_condition};
-use libqdevice::base::{NodeId, NodeState, ServerLoss, Time, Vote};
-use libqdevice::report::{BackingServer, DeviceReport, Exclusion, HealthState};
+use libqdevice::base::{Millis, NodeId, NodeState, ServerLoss, Time, Vote};
+use libqdevice::report::{BackingServer, DeviceReport, Exclusion, HealthState, QuorumNode};
 use std::collections::BTreeMap;
 
 /// State of the connection to an arbiter that has admitted this node at some time.
@@ -175,12 +175,20 @@ impl NodeView<'_> {
         }
     }
 
-    /// Whether the quorum that votequorum last reported was that of a membership with nodes that
-    /// are now absent.
-    fn is_quorum_outdated(&self) -> bool {
-        self.report.quorum_nodes.iter().any(|node| {
-            node.state == Some(NodeState::Member) && !self.report.membership.contains(&node.id)
-        })
+    /// Whether votequorum has last reported quorum, but has yet to recount without a node that has
+    /// left, or without a vote that this node has just withdrawn.
+    pub(super) fn is_quorum_outdated(&self) -> bool {
+        let report = self.report;
+        let has_left = |node: &QuorumNode| {
+            node.state == Some(NodeState::Member) && !report.membership.contains(&node.id)
+        };
+        let has_withdrawn = report.history.last().is_some_and(|change| {
+            let age = report.heading.at_ms.0.saturating_sub(change.at_ms.0);
+            change.new != Vote::Ack && age < RECOUNT.0.into()
+        });
+        let may_need_vote = !report.absent().is_empty();
+        report.quorate
+            && (report.quorum_nodes.iter().any(has_left) || has_withdrawn && may_need_vote)
     }
 
     fn absence(&self, node: NodeId) -> Predicate {
@@ -231,7 +239,8 @@ impl NodeView<'_> {
         match (absent.is_empty(), self.report.reaches_arbiters()) {
             (true, _) => doctor,
             (false, true) if self.has_lost_split() => format!(
-                "repair {LINKS}. Do not restart {absent} before you have checked where the services are running"
+                "check {LINKS}. Do not restart {absent} before you have checked where the \
+                 services are running"
             ),
             (false, true) => format!(
                 "start {absent}, or repair the cluster network (corosync-cfgtool -s shows the links). For details, {doctor}"
@@ -239,9 +248,12 @@ impl NodeView<'_> {
             (false, false) if is_rejected => {
                 format!("{doctor} {CHECK_ACCESS}, or bring back {absent}")
             }
-            (false, false) => format!(
+            (false, false) if self.diagnosis.hears_no_host() => format!(
                 "check the network of {own}, then bring back {absent} or the arbiter. If you cannot, {doctor}"
             ),
+            (false, false) => {
+                format!("bring back {absent} or the arbiter. If you cannot, {doctor}")
+            }
         }
     }
 }
@@ -299,7 +311,7 @@ impl Wording for NodeView<'_> {
                 None => format!("{doctor} {CHECK_ACCESS}. {NO_REBOOT}"),
             },
             (_, Lasting) if !self.report.quorate => self.advice_without_quorum(),
-            _ if self.diagnosis.is_cut_off() && !self.have_others_stopped() => format!(
+            _ if self.diagnosis.hears_no_host() && !self.have_others_stopped() => format!(
                 "check the network connection of {} first, then {LINKS} and the state of {}",
                 self.own_name(),
                 self.absent_names()
@@ -358,6 +370,9 @@ impl Wording for NodeView<'_> {
         })
     }
 }
+
+/// Time within which votequorum reports the effect of a withdrawn vote.
+const RECOUNT: Millis = Millis(1_000);
 
 const LINKS: &str = "the network between the nodes (corosync-cfgtool -s shows the links)";
 const CHECK_ACCESS: &str = "to check the certificates, the clocks and the settings";

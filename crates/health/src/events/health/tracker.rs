@@ -26,6 +26,8 @@ pub(in crate::events) struct Tracker {
     /// End of the time that the machines get to boot. It ends early when no unannounced problem is
     /// left.
     grace_until: Time,
+    /// No event is due before this time.
+    postponed_until: Time,
     /// Whether the last event came from an earlier process.
     has_restarted: bool,
 }
@@ -73,6 +75,7 @@ impl Tracker {
             troubled_since: None,
             changed_at: now,
             grace_until: now.after(BOOT),
+            postponed_until: now,
             has_restarted: false,
         };
         let Some(stored) = stored else {
@@ -211,6 +214,11 @@ impl Tracker {
         self.grace_until = self.grace_until.max(end);
     }
 
+    /// Sets whether the next update holds back its event. That event is then due a second later.
+    pub(super) fn set_postponed(&mut self, now: Time, is_postponed: bool) {
+        self.postponed_until = now.after(Millis(if is_postponed { 1_000 } else { 0 }));
+    }
+
     /// Returns when to call [`update`](Self::update), even if nothing has changed.
     pub(super) fn next_deadline(&self) -> Option<Time> {
         self.entries
@@ -290,7 +298,8 @@ impl Tracker {
         let all_clears = [Course::Lasting, Course::Unstable]
             .into_iter()
             .filter_map(|course| self.all_clear_due_at(course));
-        alarms.chain(all_clears).min()
+        let due_at = alarms.chain(all_clears).min()?;
+        Some(due_at.max(self.postponed_until))
     }
 
     fn alarm_due_at(&self, entry: &Entry) -> Option<Time> {

@@ -223,6 +223,9 @@ impl Watched {
         let view = self.view(name, contact);
         let problems = view.problems(now, &self.tracker);
         self.is_in_doubt = !view.found.split_off.is_empty();
+        // An all-clear waits while the connected nodes disagree about the membership.
+        self.tracker
+            .set_postponed(now, self.is_in_doubt && problems.is_empty());
         let announcement = self.tracker.update(now, &problems);
         self.is_known |= self.tracker.level() != HealthLevel::Starting;
         let event = announcement.map(|news| self.event(news, name, contact));

@@ -4,7 +4,9 @@ use super::sight::{ARBITER, N1, N2, RING};
 use super::world::{World, node_report, set_connected};
 use crate::events::NodeHealth;
 use libqdevice::base::{NodeId, NodeState, Time, Vote};
-use libqdevice::report::{ConfiguredNode, ConnectionState, DeviceReport, QuorumNode};
+use libqdevice::report::{
+    ConfiguredNode, ConnectionState, DeviceReport, LinkFailure, Moment, QuorumNode,
+};
 
 const NONE: [&str; 3] = [""; 3];
 const CLEAR: &str = "all clear";
@@ -296,6 +298,11 @@ fn isolated_node_does_not_claim_its_old_quorum() {
             state: Some(NodeState::Member),
         })
         .to_vec();
+    report.link.last_failure = Some(LinkFailure {
+        at_ms: Moment(0),
+        text: "Connect timeout".to_owned(),
+        cause: None,
+    });
     for (state, advice) in [
         (ConnectionState::Connected, "Fix: check the state of n2"),
         (
