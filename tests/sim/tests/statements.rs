@@ -1,9 +1,13 @@
 //! Checks what the daemons say. The option `--statements` of the simulator runs more worlds.
 
-use sim::{Audit, Plan, Survey};
+use libqdevice::base::Algorithm;
+use sim::{Audit, Fault, FaultKind, Plan, Survey};
 
 /// Phrases that must occur, so that other worlds or new wording cannot empty the check.
-const REACHED: [&str; 12] = [
+const REACHED: [&str; 15] = [
+    "{n} has quorum again",
+    "check this node's network first",
+    "bring back {n} or",
     "{n} is not connected to {a}",
     "{n} is not connected to the arbiter",
     "{n} is separated from other nodes",
@@ -59,4 +63,58 @@ fn earlier_findings_with_tls_stay_fixed() {
         let wrong = Audit::of(&Plan::with_outages(seed).with_tls_faults()).wrong;
         assert!(wrong.is_empty(), "seed {seed}: {wrong:#?}");
     }
+}
+
+/// Seeds of `--statements`: advice after a stall, and an all-clear while a node dies.
+#[test]
+fn earlier_findings_stay_fixed() {
+    for seed in [787, 891, 990] {
+        let wrong = Audit::of(&Plan::with_outages(seed)).wrong;
+        assert!(wrong.is_empty(), "seed {seed}: {wrong:#?}");
+    }
+}
+
+/// Checks two nodes with these faults, each with its start and its duration in milliseconds.
+fn check_faults(faults: impl IntoIterator<Item = (u64, u64, FaultKind)>) {
+    let mut plan = Plan::with_quiet_servers(1, Algorithm::FfSplit, 2, 1);
+    (plan.token, plan.has_punctual_rings) = (6_600, true);
+    for (at, duration, kind) in faults {
+        plan.faults.push(Fault { at, duration, kind });
+        plan.faults_end = plan.faults_end.max(at + duration);
+    }
+    let wrong = Audit::of(&plan).wrong;
+    assert!(wrong.is_empty(), "{wrong:#?}");
+}
+
+#[test]
+fn refused_node_does_not_blame_its_network() {
+    check_faults([
+        (150_000, 200_000, FaultKind::RestartServer),
+        (200_000, 150_000, FaultKind::EndDevice(1)),
+        (200_900, 149_100, FaultKind::Crash(1)),
+    ]);
+}
+
+#[test]
+fn second_pulled_cable_announces_no_quorum() {
+    let (node, up, down) = (0, true, true);
+    for pause in [10_000, 15_000, 60_000] {
+        let starts = (0..3).map(|round| 150_000 + round * (40_000 + pause));
+        check_faults(starts.flat_map(|at| {
+            [
+                (at, 40_000, FaultKind::Partition(vec![0, 1])),
+                (at, 40_000, FaultKind::Cut { node, up, down }),
+            ]
+        }));
+    }
+}
+
+#[test]
+fn last_node_announces_no_quorum_as_it_withdraws_vote() {
+    let crashes = (0..5).map(|round| (200_000 + round * 70_000, 30_000, FaultKind::CrashServer));
+    check_faults(
+        [(150_000, 500_000, FaultKind::Crash(1))]
+            .into_iter()
+            .chain(crashes),
+    );
 }

@@ -1,12 +1,12 @@
 //! Runs one world, and checks what its daemons show and send.
 
-use super::claim::{Allowance, Channel, Claim, Setting, Speaker, bad, seen};
+use super::claim::{Allowance, Channel, Claim, Setting, Speaker, bad, never, seen};
 use super::daemons::{ArbiterDaemon, NodeDaemon, quorum_view};
 use super::missed::{Announced, QUIET, missed};
 use super::sentence::{Named, Text};
 use super::tap::{News, Tap};
 use super::truth::{History, Machine, Truth};
-use super::{phrases, verdict};
+use super::{advice, exclusions, phrases, recoveries, verdict};
 use crate::flaw::Flaw;
 use crate::plan::Plan;
 use crate::world::World;
@@ -230,10 +230,24 @@ impl Auditor {
         self.world
             .log(|| format!("{speaker} SENDS {word:?} {text}"));
         let phrases = self.check_text(speaker, Channel::Sent, text);
-        let mut levels = HealthLevel::ALL.into_iter();
-        let level = levels.find(|level| Some(level.word()) == word);
-        for claim in level.into_iter().flat_map(phrases::of_level) {
-            self.check(speaker, Channel::Sent, claim, Named::default(), text);
+        let level_of = |word| HealthLevel::ALL.into_iter().find(|it| it.word() == word);
+        let levels = event
+            .change
+            .and_then(|it| level_of(it.old).zip(level_of(it.new)));
+        if let Some((old, new)) = levels {
+            let mut claims = phrases::of_level(new);
+            if new < old {
+                claims.extend(recoveries::of_level(new));
+            }
+            for claim in claims {
+                self.check(speaker, Channel::Sent, claim, Named::default(), text);
+            }
+        }
+        let words = Text::new(text, speaker.node());
+        for claim in recoveries::claims() {
+            for named in words.find(claim.phrase) {
+                self.check(speaker, Channel::Sent, claim, named, text);
+            }
         }
         let json = serde_json::to_value(event).expect("an event is plain data");
         for word in json["problems"].as_array().into_iter().flatten() {
@@ -241,7 +255,7 @@ impl Auditor {
             claims.extend(phrases::of_state(HealthState::Unstable));
             self.expect_one_of(speaker, &claims, &phrases, text);
         }
-        self.events.insert(speaker, Text::new(text, speaker.node()));
+        self.events.insert(speaker, words);
     }
 
     /// Checks all claims in a text. Returns their phrases.
@@ -254,7 +268,9 @@ impl Auditor {
                 let found = text.find(claim.phrase).into_iter();
                 found.map(move |named| (claim, named))
             };
-            self.claims.iter().flat_map(find).collect()
+            let mut found: Vec<_> = self.claims.iter().flat_map(find).collect();
+            found.extend(first_advice(&text, &self.claims));
+            found
         });
         let found = found.clone();
         for (claim, named) in &found {
@@ -311,6 +327,21 @@ impl Auditor {
             self.audit.wrong.insert(kind.to_owned(), how);
         }
     }
+}
+
+/// Returns the claim of the first advice. `None` if the text has no fix, or its advice is neutral.
+fn first_advice(text: &Text, phrases: &[Claim]) -> Option<(Claim, Named)> {
+    let start = text.start_of_fix()?;
+    let mut neutral = advice::NEUTRAL.into_iter();
+    if neutral.any(|phrase| text.match_at(start, phrase).is_some()) {
+        return None;
+    }
+    let mut claims = advice::claims()
+        .into_iter()
+        .chain(exclusions::advice())
+        .chain(phrases.iter().copied());
+    let known = claims.find_map(|claim| Some((claim, text.match_at(start, claim.phrase)?)));
+    Some(known.unwrap_or((never("advice without a known fact"), Named::default())))
 }
 
 /// Returns the claims of the table from which the doctor of an arbiter writes its findings.

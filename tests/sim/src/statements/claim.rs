@@ -77,6 +77,8 @@ enum Kind {
     Bad,
     /// Another host works. Even an event cannot know of a failure that has only just silenced it.
     Good,
+    /// The news of the fact has reached the daemon, so it gets no allowance.
+    Present,
     /// The fact explains a present problem, and may have ended since.
     Cause,
     /// The fact has begun more than once.
@@ -108,6 +110,10 @@ pub(super) const fn bad(phrase: &'static str, fact: Fact) -> Claim {
 
 pub(super) const fn good(phrase: &'static str, fact: Fact) -> Claim {
     Claim::new(phrase, Kind::Good, fact)
+}
+
+pub(super) const fn present(phrase: &'static str, fact: Fact) -> Claim {
+    Claim::new(phrase, Kind::Present, fact)
 }
 
 pub(super) const fn cause(phrase: &'static str, fact: Fact) -> Claim {
@@ -188,6 +194,7 @@ impl Claim {
             ..
         } = *setting;
         let lag = match (self.kind, channel) {
+            (Kind::Present, _) => 0,
             (Kind::Cause | Kind::Recurring, _) => setting.now,
             (Kind::Seen | Kind::Overtaken, _) | (Kind::Bad, Channel::Sent) => allowance.transit,
             (Kind::Good, Channel::Sent) => allowance.silence,
@@ -208,6 +215,7 @@ impl Claim {
         };
         match self.kind {
             Kind::Seen | Kind::Bad | Kind::Good | Kind::Cause => results(node).any(|holds| holds),
+            Kind::Present => results(node).next() == Some(true),
             Kind::Overtaken => history.nodes().any(|node| {
                 results(node).next() == Some(true) && results(node).any(|holds| !holds)
             }),

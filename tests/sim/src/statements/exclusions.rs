@@ -34,6 +34,21 @@ pub(super) fn reasons() -> [Claim; 7] {
     ]
 }
 
+/// Returns the claims of the advice that begins the fix for one of these reasons.
+pub(super) fn advice() -> [Claim; 3] {
+    [
+        good("restart corosync-qnetd on {a} with -s on", |it| {
+            it.truth.arbiters[it.arbiter].tls == Unsupported
+        }),
+        good("if that is this cluster", |it| {
+            lacks_certificate(it, |_| true)
+        }),
+        good("if all addresses of this cluster has changed", |it| {
+            it.machine().has_new_addresses
+        }),
+    ]
+}
+
 /// Whether the arbiter has a reason to refuse the node.
 pub(super) fn is_refused(case: &Case<'_>) -> bool {
     case.truth.is_kept_out(case.node, case.arbiter) || waits_with_new_addresses(case)

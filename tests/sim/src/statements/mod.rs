@@ -6,6 +6,8 @@
 //! missed      the faults and recoveries that they must announce
 //! verdict     the facts behind the verdict of `status`
 //! phrases     the fact behind each phrase
+//! advice      those behind the first advice of a fix
+//! recoveries  those behind the good news in an event
 //! exclusions  those about TLS settings and other clusters with the same name
 //! claim       how far a statement may lag behind the world
 //! sentence    finds phrases in a text
@@ -18,6 +20,7 @@
     reason = "a method of `Case` is bound to one lifetime, so it is not a `Fact`"
 )]
 
+mod advice;
 mod audit;
 mod claim;
 mod daemons;
@@ -25,6 +28,7 @@ mod exclusions;
 mod missed;
 mod phrases;
 mod plans;
+mod recoveries;
 mod sentence;
 mod tap;
 #[cfg(test)]
@@ -84,7 +88,8 @@ impl Survey {
     /// Returns the phrases that no daemon has used.
     #[must_use]
     pub fn unreached(&self) -> BTreeSet<&'static str> {
-        let claims = phrases::all().into_iter().chain(verdict::CLAIMS);
+        let tables = [phrases::all(), advice::claims(), recoveries::claims()];
+        let claims = tables.into_iter().flatten().chain(verdict::CLAIMS);
         &claims.map(|claim| claim.phrase).collect::<BTreeSet<_>>() - &self.reached
     }
 }

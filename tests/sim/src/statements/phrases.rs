@@ -393,7 +393,7 @@ fn is_apart(case: &Case<'_>) -> bool {
         && nodes.any(|other| is_witness(other) && case.truth.nodes[other].ring.has(case.node))
 }
 
-fn is_alone(case: &Case<'_>) -> bool {
+pub(super) fn is_alone(case: &Case<'_>) -> bool {
     let mut nodes = case.truth.all_nodes();
     nodes.all(|other| other == case.node || !case.truth.are_together(case.node, other))
 }
@@ -412,7 +412,7 @@ pub(super) fn lacks_grant(case: &Case<'_>) -> bool {
     !case.path().is_granted || !case.path().has_ack
 }
 
-fn has_no_node(case: &Case<'_>) -> bool {
+pub(super) fn has_no_node(case: &Case<'_>) -> bool {
     !case.any(|it| it.has_arbiter())
 }
 
@@ -427,7 +427,7 @@ fn has_no_daemon(case: &Case<'_>) -> bool {
     )
 }
 
-fn has_ended_daemon(case: &Case<'_>) -> bool {
+pub(super) fn has_ended_daemon(case: &Case<'_>) -> bool {
     matches!(case.machine().daemon, Daemon::Stopped | Daemon::Killed)
 }
 

@@ -41,7 +41,13 @@ impl Text {
         starts.filter_map(|at| self.match_at(at, phrase)).collect()
     }
 
-    fn match_at(&self, start: usize, phrase: &str) -> Option<Named> {
+    /// Returns the position of the first advice. `None` if the text has no fix.
+    pub(super) fn start_of_fix(&self) -> Option<usize> {
+        let label = (0..self.0.len()).find(|at| self.match_at(*at, "fix .").is_some());
+        label.map(|at| at + 2)
+    }
+
+    pub(super) fn match_at(&self, start: usize, phrase: &str) -> Option<Named> {
         let (mut named, mut words) = (Named::default(), self.0[start..].iter());
         for expected in phrase.split(' ') {
             match (expected, words.next()?) {

@@ -2,7 +2,7 @@
 
 use crate::node::DeviceInput;
 use crate::world::World;
-use libqdevice::base::{NodeId, RingId, Vote};
+use libqdevice::base::{NodeId, Quorate, RingId, Vote};
 use libqdevice::client::{self, Corosync, Link};
 use libqdevice::server;
 use libqdevice::wire::Message;
@@ -18,6 +18,15 @@ pub(crate) struct Tap {
     pub(super) stopped: BTreeSet<usize>,
     /// The last ring that corosync has reported to the daemon of each node.
     pub(super) rings: BTreeMap<usize, RingId>,
+    pub(super) notified: BTreeMap<usize, Notified>,
+}
+
+/// The last notifications of corosync that have reached the daemon of a node.
+#[derive(Debug, Default, Clone)]
+pub(super) struct Notified {
+    pub(super) members: BTreeSet<NodeId>,
+    /// The members at the time of the last notification about quorum. `None` without quorum.
+    pub(super) quorate_with: Option<BTreeSet<NodeId>>,
 }
 
 /// The messages that a connection has carried.
@@ -27,6 +36,8 @@ pub(super) struct Session {
     pub(super) is_confirmed: bool,
     /// Whether the last vote that the arbiter has sent is an ACK.
     pub(super) is_granted: bool,
+    /// Whether the node was quorate in its last report that has reached the arbiter.
+    pub(super) has_reported_quorum: bool,
 }
 
 #[derive(Debug)]
@@ -49,8 +60,14 @@ impl World {
                     session.is_confirmed = true;
                 }
             }
-            DeviceInput::Corosync(Corosync::Membership { ring, .. }) => {
+            DeviceInput::Corosync(Corosync::Membership { ring, nodes }) => {
                 tap.rings.insert(node, *ring);
+                tap.notified.entry(node).or_default().members = nodes.ids().collect();
+            }
+            DeviceInput::Corosync(Corosync::Quorum { quorate, .. }) => {
+                let notified = tap.notified.entry(node).or_default();
+                let is_quorate = *quorate == Quorate::Yes;
+                notified.quorate_with = is_quorate.then(|| notified.members.clone());
             }
             DeviceInput::Corosync(Corosync::Group(members)) => {
                 tap.news.push(News::Group(node, members.clone()));
@@ -72,6 +89,19 @@ impl World {
                     tap.stopped.insert(node);
                 }
                 _ => {}
+            }
+        }
+    }
+
+    pub(crate) fn tap_arbiter_input(&mut self, event: &server::Event) {
+        let (Some(tap), server::Event::Received { peer, message }) = (&mut self.tap, event) else {
+            return;
+        };
+        if let (Ok(Message::NodeList(list)), Some(session)) =
+            (message, tap.sessions.get_mut(&peer.0))
+        {
+            if let Some(quorate) = list.quorate {
+                session.has_reported_quorum = quorate == Quorate::Yes;
             }
         }
     }

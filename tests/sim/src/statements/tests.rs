@@ -1,6 +1,6 @@
 //! Pairs of cases on both sides of the bounds of the facts.
 
-use super::claim::{Allowance, Channel, Setting, Speaker};
+use super::claim::{Allowance, Channel, Claim, Setting, Speaker};
 use super::phrases;
 use super::sentence::Named;
 use super::tap::Tap;
@@ -32,6 +32,11 @@ fn truth(world: &World) -> Truth {
 
 /// Whether `status` may use a phrase about the first node and the first arbiter in this state.
 fn holds(phrase: &str, speaker: Speaker, truth: &Truth) -> bool {
+    let claim = phrases::all().into_iter().find(|it| it.phrase == phrase);
+    is_true(claim.unwrap(), speaker, truth)
+}
+
+fn is_true(claim: Claim, speaker: Speaker, truth: &Truth) -> bool {
     let mut history = History::default();
     history.record(0, truth.clone());
     let setting = Setting {
@@ -41,8 +46,7 @@ fn holds(phrase: &str, speaker: Speaker, truth: &Truth) -> bool {
         speaker,
         channel: Channel::Shown,
     };
-    let claim = phrases::all().into_iter().find(|it| it.phrase == phrase);
-    claim.unwrap().holds(Named::default(), &setting)
+    claim.holds(Named::default(), &setting)
 }
 
 #[test]
@@ -117,4 +121,18 @@ fn denial_ends_when_daemon_hears_of_next_ring() {
     assert!(!holds(phrase, NODE, &truth(&world)));
     world.tap.as_mut().unwrap().rings.insert(0, earlier);
     assert!(holds(phrase, NODE, &truth(&world)));
+}
+
+#[test]
+fn own_network_is_suspect_only_without_any_reply() {
+    let mut claims = super::advice::claims().into_iter();
+    let claim = claims.find(|it| it.phrase == "check this node's network first");
+    let claim = claim.unwrap();
+    let mut truth = truth(&world());
+    truth.arbiters[0].daemon = Daemon::Stalled;
+    assert!(!is_true(claim, NODE, &truth));
+    truth.nodes[1].is_up = false;
+    assert!(is_true(claim, NODE, &truth));
+    truth.arbiters[0].daemon = Daemon::Stopped;
+    assert!(!is_true(claim, NODE, &truth));
 }

@@ -1,6 +1,6 @@
 //! The state of the world at each moment. Nothing here asks our daemons for their opinion.
 
-use super::tap::Tap;
+use super::tap::{Notified, Tap};
 use crate::node::Node;
 use crate::plan::FaultKind;
 use crate::world::World;
@@ -62,6 +62,11 @@ pub(super) struct Machine {
     /// Whether votequorum has enough votes, none of which is being withdrawn. Applications may not
     /// have heard that yet.
     pub(super) has_enough_votes: bool,
+    /// The last membership that has reached the daemon.
+    pub(super) known_ring: Set,
+    /// Whether the daemon has last heard that the node is quorate, and has neither seen a member
+    /// leave nor withdrawn its vote since, unless the remaining members suffice.
+    pub(super) knows_of_quorum: bool,
     pub(super) waits_for_all: bool,
     /// Whether votequorum has the vote of the device.
     pub(super) casts: bool,
@@ -86,6 +91,10 @@ pub(super) struct Path {
     pub(super) is_open: bool,
     /// Whether the arbiter has a connection on which it has admitted the node, dead or alive.
     pub(super) is_held: bool,
+    /// Whether the node has a connection on which it has received its admission, dead or alive.
+    pub(super) is_admitted: bool,
+    /// Whether the node was quorate in its last report on the connection that the arbiter holds.
+    pub(super) has_reported_quorum: bool,
     /// Whether that connection works, and both daemons know of it.
     pub(super) is_connected: bool,
     /// Whether the last vote that the arbiter has sent on it is an ACK.
@@ -157,6 +166,9 @@ impl Truth {
         for (index, node) in world.nodes.iter().enumerate() {
             let has_stopped = tap.stopped.contains(&index);
             truth.nodes[index] = Machine::of(node, has_stopped, world.keeps_votes(index));
+            if let Some(notified) = tap.notified.get(&index) {
+                truth.nodes[index].add_notifications(node, notified);
+            }
             // An old message can take the quorum away, and return it within one event.
             truth.nodes[index].is_quorate &= node.lost_quorum_at != world.now;
             truth.nodes[index].is_ring_intact &= world.has_token(index);
@@ -189,8 +201,10 @@ impl Truth {
             path.is_open &= !(link.vanished && (link.client_open || link.server_open));
             path.is_being_displaced |=
                 path.lacks_certificate && link.client_open && !link.server_open;
+            path.is_admitted |= link.client_open && session.is_confirmed;
             if link.server_open {
                 path.is_held = true;
+                path.has_reported_quorum = session.has_reported_quorum;
                 path.is_granted = session.is_granted;
                 path.is_connected |= path.is_open
                     && do_both_run
@@ -308,6 +322,8 @@ impl Machine {
             has_enough_votes: is_up
                 && votequorum.is_quorate()
                 && (node.casts() || !node.needs_vote()),
+            known_ring: Set::default(),
+            knows_of_quorum: false,
             waits_for_all: votequorum.waits_for_all(),
             casts: is_up && node.casts(),
             keeps_votes,
@@ -318,6 +334,18 @@ impl Machine {
             has_new_addresses: node.ring_network > 0,
             paths,
         }
+    }
+
+    fn add_notifications(&mut self, node: &Node, notified: &Notified) {
+        let members = &notified.members;
+        self.known_ring = members.iter().map(|id| id.0 as usize - 1).collect();
+        // Each node of these worlds has one vote.
+        let own = node.votequorum.info(node.id);
+        let do_members_suffice = own.is_some_and(|own| members.len() >= own.quorum as usize);
+        self.knows_of_quorum = notified
+            .quorate_with
+            .as_ref()
+            .is_some_and(|earlier| do_members_suffice || self.casts && earlier.is_subset(members));
     }
 }
 
