@@ -1,121 +1,168 @@
 // @ts-check
-import { $, act, batched, cockpit, fact, fix, h, redraw, reloadWith, report, starts, withPort } from "./page.js";
+import {
+    $, Daemon, act, fact, fix, h, queued, readHistory, redraw, report, showEvents, showSentences,
+    starts, withPort,
+} from "./page.js";
+/** @typedef {{severity: string, code?: string, text: string, remedy?: string}} Finding */
 
 const NAME = "org.corosync.Qdevice1", ROOT = "/org/corosync/Qdevice1";
-
-reloadWith(NAME);
-const client = cockpit.dbus(NAME, { bus: "system" });
-const [manager, net, heuristics] = ["Manager", "Net", "Heuristics"].map(part => client.proxy(`${NAME}.${part}`, ROOT));
+const TOOL = "corosync-qdevice-tool";
+const RETRY_MS = 15_000;
 
 /** @type {Record<string, string>} */
 const HEURISTICS = { undefined: "not run yet, or disabled", pass: "passed", fail: "failed" };
 
-/**
- * When heuristics run.
- * @type {string|undefined}
- */
+const daemon = new Daemon("corosync-qdevice", NAME, ROOT, refresh);
+/** @type {any} properties of the daemon, or null if it is not running */
+let device = null;
+/** @type {any} report of the command `status`, which is complete only for an administrator */
+let status = {};
+/** @type {string|undefined} when heuristics run, which only an administrator can find out */
 let heuristicsMode;
 
-const update = batched(() => {
-    $("start").hidden = manager.valid;
-    $("state").hidden = !net.valid;
-    $("daemon").textContent = manager.valid
-        ? `${manager.NodeName ? `${manager.NodeName} (node ${manager.NodeId})` : `Node ${manager.NodeId}`} of cluster ${manager.Cluster} · version ${manager.Version}`
-        : "corosync-qdevice is not running, or its D-Bus interface is disabled.";
-    if (!net.valid) return;
-    const quorate = net.Quorum === "quorate";
-    $("quorum").className = quorate ? "good" : "bad";
-    $("quorum").textContent = quorate ? "Quorate" : "No quorum";
-    const facts = {
-        Arbiter: `${withPort(net.Host, net.Port)}, ${net.Connected ? "connected" : "not connected"}`,
-        Algorithm: net.Algorithm,
-        Heuristics: heuristicsMode === "off" ? "off" : HEURISTICS[heuristics.Result] ?? heuristics.Result,
-    };
-    redraw($("facts"), Object.entries(facts), ([name, value]) => fact(name, value));
-    showHealth();
-    showStatus();
-    showVerdict();
-    showForecast();
+function refresh() {
+    readDaemon();
+    readStatus();
+    showHistory();
+}
+
+const readDaemon = queued(() => daemon.read(async () => {
+    const parts = ["Manager", "Net", "Heuristics"].map(part => daemon.properties(part));
+    device = Object.assign({}, ...await Promise.all(parts));
+    const { NodeName: name, NodeId: id, Cluster, Version } = device;
+    const node = name ? `${name} (node ${id})` : `Node ${id}`;
+    $("daemon").textContent = `${node} of cluster ${Cluster} · version ${Version}`;
+    showState();
+}, () => {
+    device = null;
+    $("daemon").textContent =
+        "corosync-qdevice is not running, or its D-Bus interface is disabled.";
+    showState();
+}));
+
+/** The parts of `status` that were current when the doctor was last started. */
+let examined = "";
+
+const readStatus = queued(async () => {
+    status = await report(TOOL, "status");
+    showState();
+    const { sentences, findings, nodes, arbiters } = status;
+    const state = JSON.stringify([sentences, findings, nodes, arbiters]);
+    if (state === examined) return;
+    examined = state;
+    startExamination();
 });
 
-/**
- * Last shown state of the health.
- * @type {string|undefined}
- */
-let health;
-
-/** Shows the cause and the fix that the daemon names. */
-async function showHealth() {
-    const reply = await client.call(ROOT, "org.freedesktop.DBus.Properties", "Get", [`${NAME}.Net`, "Health"]).catch(() => null);
-    if (!reply) return;
-    const [state, text, remedy] = reply[0].v;
-    $("why").textContent = `${text}.`;
+/** Shows what `status` says. Without access to it, shows what the daemon says on D-Bus. */
+function showState() {
+    const hasStatus = typeof status.quorate === "boolean";
+    $("state").hidden = !hasStatus && !device;
+    const isQuorate = hasStatus ? status.quorate : device?.Quorum === "quorate";
+    $("quorum").className = isQuorate ? "good" : "bad";
+    $("quorum").textContent = isQuorate ? "Quorate" : "No quorum";
+    showSentences($("verdict"), hasStatus ? status.sentences : []);
+    // An administrator finds the cause among the problems, with a better fix than the daemon's.
+    const [, cause, remedy] = !hasStatus && device ? device.Health : [];
+    $("why").textContent = cause ? `${cause}.` : "";
     redraw($("cure"), remedy ? [remedy] : [], fix);
-    if (health && health !== state) {
-        update();
-        examine();
-    }
-    health = state;
+    showTable($("members"), (status.nodes ?? []).map(memberCells));
+    showTable($("arbiters"), (status.arbiters ?? []).map(arbiterCells));
+    redraw($("facts"), device ? facts() : [], ([name, value]) => fact(name, value));
+    // Without the mode, only a result shows that heuristics are on.
+    const areOff = heuristicsMode ? heuristicsMode === "off" : device?.Result === "undefined";
+    $("run").hidden = !device || areOff;
 }
 
-/** Shows whether the cluster survives the next failure. */
-async function showVerdict() {
-    const { votes, verdict } = await report("corosync-qdevice-tool", "status");
-    // corosync answers only to an administrator. The doctor then knows a better fix than the daemon.
-    $("cure").hidden = !!votes;
-    $("verdict").hidden = !votes;
-    $("verdict").className = verdict?.survives ? "" : "alerts";
-    redraw($("verdict"), verdict?.sentences ?? [], text => h("p", {}, text));
+/** Returns the names and values of the daemon's facts that no table shows. */
+function facts() {
+    const { Host, Port, Connected, Algorithm, Result } = device;
+    const arbiter = `${withPort(Host, Port)}, ${Connected ? "connected" : "not connected"}`;
+    return [
+        ...status.arbiters?.length ? [] : [["Arbiter", arbiter]],
+        ["Algorithm", Algorithm],
+        ["Heuristics", heuristicsMode === "off" ? "off" : HEURISTICS[Result] ?? Result],
+    ];
 }
 
-/** Lists what happens after each single failure. */
-async function showForecast() {
-    const forecast = await report("corosync-qdevice-tool", "forecast");
+/** @param {{id: number, name?: string, member: boolean, votes?: number, device?: string}} node */
+function memberCells({ id, name, member, votes, device }) {
+    const label = `${id} ${name ?? ""}${id === status.node ? " (this node)" : ""}`;
+    return [label, member ? "member" : "missing", String(votes ?? "-"), device ?? "-"];
+}
+
+/**
+ * @param {{host: string, port: number, state: string, protection?: string,
+ *   vote_text: string}} arbiter
+ */
+function arbiterCells({ host, port, state, protection, vote_text }) {
+    return [withPort(host, port), state, protection ?? "-", vote_text];
+}
+
+/** Fills the body of a table, and hides the table if it is empty. */
+function showTable(/** @type {HTMLElement} */ body, /** @type {string[][]} */ rows) {
+    /** @type {HTMLElement} */ (body.parentElement).hidden = !rows.length;
+    redraw(body, rows, cells => h("tr", {}, ...cells.map(text => h("td", {}, text))));
+}
+
+const showHistory = queued(async () => {
+    showEvents((await readHistory(TOOL)).events);
+});
+
+/** Replaces the obsolete problems and forecast with the finding of `status`, and checks again. */
+function startExamination() {
+    $("outlook").hidden = true;
+    $("findings").replaceChildren(...problems(status.findings ?? []),
+                                  h("li", { className: "none" }, "Checking…"));
+    examine();
+}
+
+let retryTimer = 0;
+
+/** Runs the commands that are too slow to poll. */
+const examine = queued(async () => {
+    const state = examined;
+    const commands = ["doctor", "forecast", "-s"];
+    const [doctor, forecast, details] = await Promise.all(commands.map(it => report(TOOL, it)));
+    if (state !== examined) return;
+    showFindings(doctor.findings ?? [{ severity: "error", text: `Cannot run ${TOOL} doctor.` }]);
+    // A check that has timed out would otherwise stay on the page until the status changes.
+    const hasFailed = (/** @type {Finding} */ { code }) => code === "check-failed";
+    clearTimeout(retryTimer);
+    if (doctor.findings?.some(hasFailed)) retryTimer = setTimeout(examine, RETRY_MS);
     /** @type {string[]} */
     const sentences = forecast.sentences ?? [];
-    $("forecast").replaceChildren(...sentences.map(text => h("li", {}, text)));
+    redraw($("forecast"), sentences, text => h("li", {}, text));
     // Without quorum, the problems say what to repair.
     $("outlook").hidden = !sentences.length || forecast.quorate === false;
+    heuristicsMode = details.heuristics?.mode;
+    showState();
+});
+
+/** Returns the list items of the errors, then those of the warnings. */
+function problems(/** @type {Finding[]} */ findings) {
+    return ["error", "warning"]
+            .flatMap(severity => findings.filter(finding => finding.severity === severity))
+            .map(({ severity, text, remedy }) =>
+                h("li", { className: severity }, text, ...remedy ? [fix(remedy)] : []));
 }
 
-/** Lists the arbiters of a node that uses several or is changing them. */
-async function showStatus() {
-    const status = await report("corosync-qdevice-tool", "-s");
-    if (heuristicsMode !== status.heuristics?.mode) {
-        heuristicsMode = status.heuristics?.mode;
-        update();
-    }
-    // Without access to the status, only a result shows that heuristics are on.
-    $("run").hidden = (heuristicsMode ?? (heuristics.Result === "undefined" ? "off" : "on")) === "off";
-    /** @type {{host: string, port: number, vote: string, counts?: boolean, link: {state: string}}[]} */
-    const arbiters = status.servers ?? [];
-    const rows = arbiters.map(({ host, port, vote, counts, link }) => {
-        const state = link.state !== "connected" ? "not connected" : vote === "ack" ? "vote granted" : "vote not granted";
-        return fact("", `${withPort(host, port)}, ${state}${counts === false ? ", not active" : ""}`);
-    });
-    if (rows.length) rows.unshift(fact("Arbiters", "a majority of the active arbiters must grant the vote"));
-    $("arbiters").replaceChildren(...rows);
-    $("arbiters").hidden = !rows.length;
-}
-
-/** Runs the doctor and lists what it found, problems first. */
-async function examine() {
-    /** @type {{findings?: {severity: string, text: string, remedy?: string}[]}} */
-    const { findings = [{ severity: "error", text: "Cannot run corosync-qdevice-tool doctor." }] } = await report("corosync-qdevice-tool", "doctor");
+function showFindings(/** @type {Finding[]} */ findings) {
+    const items = problems(findings);
+    if (!items.length) items.push(h("li", { className: "ok" }, "No problems found."));
     const passed = findings.filter(finding => finding.severity === "ok");
-    const problems = ["error", "warning"].flatMap(severity => findings.filter(finding => finding.severity === severity));
-    $("findings").replaceChildren(
-        ...problems.map(({ severity, text, remedy }) => h("li", { className: severity }, text, ...remedy ? [fix(remedy)] : [])),
-        ...problems.length ? [] : [h("li", { className: "ok" }, "No problems found.")],
-        ...passed.length ? [h("li", { className: "none" }, h("details", {}, h("summary", {}, `${passed.length} check${passed.length > 1 ? "s" : ""} passed`),
-            h("ul", {}, ...passed.map(finding => h("li", {}, finding.text)))))] : []);
+    if (passed.length) {
+        const summary = `${passed.length} check${passed.length > 1 ? "s" : ""} passed`;
+        const list = h("ul", {}, ...passed.map(finding => h("li", {}, finding.text)));
+        const details = h("details", {}, h("summary", {}, summary), list);
+        items.push(h("li", { className: "none" }, details));
+    }
+    $("findings").replaceChildren(...items);
 }
 
-for (const proxy of [manager, net, heuristics]) proxy.addEventListener("changed", update);
 starts("corosync-qdevice");
-$("again").addEventListener("click", () => { update(); examine(); });
+$("again").addEventListener("click", () => {
+    refresh();
+    startExamination();
+});
 $("run").addEventListener("click", () => act(NAME, ROOT, `${NAME}.Heuristics`, "RunHeuristics", []));
-// No signal announces a change of the health.
-setInterval(showHealth, 5000);
-manager.wait().catch(() => {}).then(update);
-examine();
+daemon.follow(refresh);

@@ -7,6 +7,9 @@ const RADIUS = 20, GAP = 12, PADDING = 14, TOP = 136;
 const LETTERS = 12;
 const FATE = { vote: "has the vote", refused: "no vote", waiting: "waiting", silent: "no contact" };
 
+/** Omits the domain of a name. An IP address has none. */
+const hostOf = (/** @type {string} */ name) => /^[\d.]+$/.test(name) ? name : name.split(".")[0];
+
 /** @param {string} tag @param {Record<string, any>} attributes @param {(Node|string)[]} children */
 function make(tag, attributes, ...children) {
     const element = document.createElementNS("http://www.w3.org/2000/svg", tag);
@@ -16,8 +19,8 @@ function make(tag, attributes, ...children) {
 }
 
 /**
- * @typedef {"left"|"right"|"next"|"contact"|number} Move to another partition (a number is its index), or to and from
- *   the arbiter
+ * @typedef {"left"|"right"|"next"|"contact"|number} Move to another partition or to and from
+ *   the arbiter. A number is the index of the partition, and is out of range for a new one
  * @param {Partition[]} partitions
  * @param {number} room width in pixels. Wide partitions become higher to fit into it
  * @param {((id: number, move: Move) => void)} [moved] makes the nodes movable
@@ -25,6 +28,8 @@ function make(tag, attributes, ...children) {
 export function draw(partitions, room, moved) {
     const space = room < 480 ? 12 : 36;
     const hasNames = partitions.some(({ members }) => members.some(({ id, label }) => label !== String(id)));
+    const hosts = partitions.flatMap(({ members }) => members.map(({ label }) => hostOf(label)));
+    const areHostsDistinct = new Set(hosts).size === hosts.length;
     const [across, down] = [2 * RADIUS + GAP + (hasNames ? 32 : 0), 2 * RADIUS + GAP + (hasNames ? 12 : 0)];
     /** @type {number[][]} */
     let [columns, widths, slots] = [[], [], []];
@@ -47,8 +52,7 @@ export function draw(partitions, room, moved) {
                make("text", { x: width / 2, y: 35 }, "arbiter"), boxes);
 
     let left = (width - slots.reduce((sum, slot) => sum + slot + space, -space)) / 2;
-    /** @type {number[]} */
-    const ends = [];
+    const borders = [left - space / 2];
     partitions.forEach(({ members, fate, quorate }, i) => {
         const middle = left + slots[i] / 2, x = middle - widths[i] / 2;
         if (fate !== "silent") {
@@ -65,18 +69,18 @@ export function draw(partitions, room, moved) {
             const contact = connected ? "connected to the arbiter" : "not connected to the arbiter";
             const node = make("g", { class: `node ${fate} ${connected ? "" : "apart"}`, transform: `translate(${cx} ${cy})`, "data-key": `node ${id}` },
                               make("title", {}, `${label === String(id) ? `Node ${id}` : `${label} (node ${id})`}: ${contact}`), make("circle", { r: RADIUS }), make("text", { y: 5 }, String(id)));
-            const host = label.split(".")[0];
+            const host = areHostsDistinct ? hostOf(label) : label;
             if (label !== String(id)) node.append(make("text", { class: "name", y: RADIUS + 14 }, host.length > LETTERS ? `…${host.slice(1 - LETTERS)}` : host));
             if (moved) {
                 node.setAttribute("tabindex", "0");
                 node.setAttribute("role", "button");
                 node.setAttribute("aria-label", `${label === String(id) ? `Node ${id}` : label}, partition ${i + 1} of ${partitions.length}, ${FATE[fate]}, ${contact}`);
-                movable(svg, node, cx, cy, move => moved(id, move), ends);
+                movable(svg, node, cx, cy, move => moved(id, move), borders);
             }
             nodes.push({ id, node });
         });
         left += slots[i] + space;
-        ends.push(left - space / 2);
+        borders.push(left - space / 2);
     });
     // The Tab key visits the nodes in this order.
     svg.append(...nodes.sort((a, b) => a.id - b.id).map(({ node }) => node));
@@ -89,9 +93,10 @@ const KEYS = { ArrowLeft: "left", ArrowRight: "right", Enter: "next", " ": "next
 /**
  * Lets a node be dragged, clicked and moved by keys.
  * @param {SVGElement} svg @param {SVGElement} node @param {number} cx @param {number} cy
- * @param {(move: Move) => void} moved @param {number[]} ends right ends of the partitions
+ * @param {(move: Move) => void} moved
+ * @param {number[]} borders left end of each partition, and right end of the last one
  */
-function movable(svg, node, cx, cy, moved, ends) {
+function movable(svg, node, cx, cy, moved, borders) {
     node.addEventListener("keydown", event => {
         if (!KEYS[event.key]) return;
         event.preventDefault();
@@ -109,10 +114,11 @@ function movable(svg, node, cx, cy, moved, ends) {
             if (dragged) node.setAttribute("transform", `translate(${cx + to.x - from.x} ${cy + to.y - from.y})`);
         };
         node.onpointerup = node.onpointercancel = event => {
-            const to = at(event), index = ends.findIndex(end => to.x < end);
+            const to = at(event), index = borders.filter(border => border <= to.x).length - 1;
             node.onpointermove = node.onpointerup = node.onpointercancel = null;
             node.setAttribute("transform", `translate(${cx} ${cy})`);
-            if (event.type === "pointerup") moved(!dragged ? "next" : to.y < TOP - 10 ? "contact" : index < 0 ? ends.length : index);
+            if (event.type !== "pointerup") return;
+            moved(!dragged ? "next" : to.y < TOP - 10 ? "contact" : index);
         };
     });
 }

@@ -11,7 +11,8 @@
       <arg name="object" type="o" direction="out"/>
     </method>
     <!--
-     Returns the latest decisions for a cluster in the JSON format of corosync-qnetd-tool.
+     Returns the latest decisions for a cluster in the JSON format of corosync-qnetd-tool. The additional field
+     `sentences` describes each decision in English.
      -->
     <method name="History">
       <arg name="cluster" type="s" direction="in"/>
@@ -20,7 +21,7 @@
     <!--
      Simulates a split and returns the result in the JSON format of corosync-qnetd-tool. Specify the partitions in the form
      1,2/3 and list any nodes that cannot reach the arbiter, for example 2. Node names can be used instead of ids. The
-     simulation does not change anything.
+     simulation does not change anything. The additional field `sentences` describes the result in English.
      -->
     <method name="WhatIf">
       <arg name="cluster" type="s" direction="in"/>
@@ -239,6 +240,10 @@
      Nodes in the most recently chosen partition, whether connected or not. Empty if no partition is eligible for the vote.
      -->
     <property name="Chosen" type="au" access="read"/>
+    <!--
+     English sentence that says which partition wins, and why. The wording may change.
+     -->
+    <property name="Explanation" type="s" access="read"/>
     <!--
      Last reported health level: starting, ok, degraded, inquorate or gone. It is derived from the problems reported by
      HealthChanged.

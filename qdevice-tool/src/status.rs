@@ -4,7 +4,7 @@ use crate::doctor::{self, Diagnosis, Purpose, Situation, Verdict};
 use crate::site::{Votequorum, not_joined};
 use libqdevice::base::phrases::with_port;
 use libqdevice::base::{Algorithm, NodeId, NodeName, Protection, Vote};
-use libqdevice::report::{BackingServer, ConnectionState, Heading, Moment, Severity};
+use libqdevice::report::{AwaitedNode, BackingServer, ConnectionState, Heading, Moment, Severity};
 use qdevice_cli::cli::Context;
 use qdevice_cli::doctor::describe;
 use qdevice_cli::screen::Screen;
@@ -49,13 +49,13 @@ pub(crate) struct Summary {
     votes: Option<Votes>,
     /// Single failures after which no node is quorate.
     fatal_failures: Option<Vec<SingleFailure>>,
+    /// The quorum, the verdict and remarks on it in English. The wording may change.
+    sentences: Vec<String>,
     verdict: Verdict,
     /// The most urgent problem, if there is one.
     findings: Vec<Finding>,
     nodes: Vec<Node>,
     arbiters: Vec<Arbiter>,
-    #[serde(skip)]
-    is_joining: bool,
 }
 
 #[derive(Debug, Serialize)]
@@ -94,6 +94,8 @@ struct Arbiter {
     state: ConnectionState,
     protection: Option<Protection>,
     vote: Vote,
+    /// State of the vote in English. The wording may change.
+    vote_text: String,
     counts: bool,
     /// Rest of the wait after a restart.
     waits_seconds: Option<u64>,
@@ -107,8 +109,11 @@ impl Summary {
         let configured_name = || conf?.text("totem.cluster_name");
         let servers = report.iter().flat_map(|report| report.all_servers());
         let now = heading.at_ms;
-        Self {
+        let joining = report.and_then(|report| report.joining.as_deref());
+        let arbiter = |server| Arbiter::of(server, now, joining);
+        let mut summary = Self {
             heading,
+            sentences: Vec::new(),
             cluster: report
                 .map(|report| report.cluster.clone())
                 .or_else(configured_name),
@@ -125,29 +130,33 @@ impl Summary {
             findings: Vec::from_iter(worst_finding(situation, &diagnosis)),
             fatal_failures: diagnosis.verdict.fatal.clone(),
             verdict: diagnosis.verdict,
-            is_joining: report.is_some_and(|report| report.joining.is_some()),
             nodes: nodes(situation),
-            arbiters: servers.map(|server| Arbiter::of(server, now)).collect(),
-        }
+            arbiters: servers.map(arbiter).collect(),
+        };
+        summary.sentences = summary.headline().map(|(_, line)| line).collect();
+        summary
     }
 
-    fn text(&self, screen: Screen) -> String {
+    fn headline(&self) -> impl Iterator<Item = (Severity, String)> {
         let severity = match self.verdict.survives {
             Some(true) => Severity::Ok,
             Some(false) | None => Severity::Warning,
         };
         let sentences = self.verdict.sentences.iter();
-        let survival = sentences.map(|line| (severity, line.clone()));
+        let survival = sentences.map(move |line| (severity, line.clone()));
         let remarks = self
             .remarks()
             .into_iter()
             .map(|line| (Severity::Warning, line));
-        let verdict = [self.quorum_line()]
+        [self.quorum_line()]
             .into_iter()
             .chain(survival)
-            .chain(remarks);
+            .chain(remarks)
+    }
+
+    fn text(&self, screen: Screen) -> String {
         let sections = [
-            verdict
+            self.headline()
                 .map(|(severity, line)| screen.tint(severity, &line) + "\n")
                 .collect(),
             self.findings
@@ -236,26 +245,12 @@ impl Summary {
 
     fn arbiter_table(&self, width: u16) -> String {
         let row = |arbiter: &Arbiter| {
-            let vote = match (arbiter.vote, arbiter.state) {
-                (_, ConnectionState::Connected) if self.is_joining => "once all nodes join",
-                _ if !arbiter.counts => "not active",
-                (Vote::Ack, ConnectionState::Connected) => "granted",
-                (Vote::Ack, _) => "last vote still valid",
-                (Vote::Nack, ConnectionState::Connected) => "refused",
-                (_, ConnectionState::Connected) => "undecided",
-                (_, _) => "-",
-            };
             vec![
                 with_port(&arbiter.host, arbiter.port),
                 arbiter.state.word().to_owned(),
                 arbiter.protection.map_or("-", Protection::word).to_owned(),
                 self.algorithm.map_or("-", Algorithm::word).to_owned(),
-                match arbiter.waits_seconds {
-                    Some(seconds) if arbiter.counts => {
-                        format!("restarted, waiting about {seconds} s")
-                    }
-                    Some(_) | None => vote.to_owned(),
-                },
+                arbiter.vote_text.clone(),
             ]
         };
         table_unless_empty(
@@ -320,15 +315,29 @@ fn device_vote(situation: &Situation, node: NodeId, flags: &[String]) -> &'stati
 }
 
 impl Arbiter {
-    fn of(server: BackingServer, now: Moment) -> Self {
+    fn of(server: BackingServer, now: Moment, joining: Option<&[AwaitedNode]>) -> Self {
+        let vote = match (server.vote, server.link.state) {
+            (_, ConnectionState::Connected) if joining.is_some() => "once all nodes join",
+            _ if !server.counts => "not active",
+            (Vote::Ack, ConnectionState::Connected) => "granted",
+            (Vote::Ack, _) => "last vote still valid",
+            (Vote::Nack, ConnectionState::Connected) => "refused",
+            (_, ConnectionState::Connected) => "undecided",
+            (_, _) => "-",
+        };
+        let waits_seconds = server.link.seconds_of_wait(now);
         Self {
+            vote_text: match waits_seconds {
+                Some(seconds) if server.counts => format!("restarted, waiting about {seconds} s"),
+                Some(_) | None => vote.to_owned(),
+            },
             host: server.host,
             port: server.port,
             state: server.link.state,
             protection: server.link.protection,
             vote: server.vote,
             counts: server.counts,
-            waits_seconds: server.link.seconds_of_wait(now),
+            waits_seconds,
         }
     }
 }

@@ -1,11 +1,10 @@
 //! Explains in sentences who has the vote and why.
 
-use libqdevice::base::{
-    Algorithm, Heuristics, NodeId, NodeNames, RingId, Trigger, Vote, VoteReason,
-};
+use libqdevice::base::{Algorithm, Heuristics, NodeId, NodeNames, RingId, Trigger, Vote};
 use libqdevice::report::{ClusterReport, Decision, History, Input, NodeReport, WhatIf};
 use libqdevice::vote::Finding;
 use qdevice_cli::words;
+use qdevice_health::explanation;
 use qdevice_system::address::unmapped;
 use qdevice_system::problem::fix_sentence;
 use std::collections::{BTreeMap, BTreeSet};
@@ -68,8 +67,7 @@ fn introduction(names: &NodeNames, cluster: &ClusterReport) -> String {
 /// States which nodes may cast the vote, and when one of them last got ACK.
 fn holders(names: &NodeNames, cluster: &ClusterReport, history: &History) -> String {
     if cluster.awaits_nodes {
-        return "This arbiter is not active yet, because the cluster previously used another one."
-            .to_owned();
+        return explanation::NOT_ACTIVE.to_owned();
     }
     let with_vote = cluster.nodes.iter().filter(|node| cluster.has_vote(node));
     let holders: Vec<NodeId> = with_vote.map(|node| node.id).collect();
@@ -101,18 +99,8 @@ fn why(names: &NodeNames, cluster: &ClusterReport, decision: &Decision) -> Strin
             why_nobody(cluster, decision)
         ),
         Finding::Partition { nodes, reason } => {
-            let nodes: Vec<NodeId> = nodes.iter().copied().collect();
-            let winner = format!(
-                "The partition of {} wins, because {}",
-                words::nodes(names, &nodes),
-                reason.clause()
-            );
-            let tie_breaker = if *reason == VoteReason::TieBreaker {
-                format!(" ({})", words::tie_breaker(names, cluster.tie_breaker))
-            } else {
-                String::new()
-            };
-            format!("{winner}{tie_breaker}.")
+            let partitions = decision.inputs.iter().map(|input| &*input.membership);
+            explanation::winner(cluster, nodes, *reason, partitions)
         }
     }
 }
@@ -249,10 +237,9 @@ fn latest_decisions(names: &NodeNames, history: &History) -> String {
         .iter()
         .map(|decision| {
             format!(
-                "    {}  {}; {}\n",
+                "    {}  {}\n",
                 words::local(decision.at_ms),
-                words::trigger(names, decision.trigger, decision.node),
-                words::finding(names, &decision.finding)
+                explanation::of_decision(names, decision)
             )
         })
         .collect();
@@ -307,18 +294,7 @@ pub(super) fn what_if(answer: &WhatIf, cluster: Option<&ClusterReport>) -> Strin
         }
     )];
     let outcome = &answer.outcome;
-    if outcome.ack.is_empty() {
-        lines.push("No node would have the vote.".to_owned());
-    } else {
-        let who = words::sentence(&words::nodes(names, &outcome.ack));
-        lines.push(format!("{who} would have the vote."));
-    }
-    lines.push(match &outcome.finding {
-        Finding::Partition { reason, .. } => format!("Why: {}.", reason.clause()),
-        finding @ (Finding::NotJudged | Finding::Unsettled | Finding::Nobody) => {
-            format!("Why: {}.", words::finding(names, finding))
-        }
-    });
+    lines.extend(explanation::of_what_if(names, answer));
     for (nodes, what) in [
         (&outcome.nack, "would not get the vote"),
         (&outcome.waiting, "would have to wait for a decision"),
@@ -383,6 +359,7 @@ const LAST: usize = 5;
 #[cfg(test)]
 mod tests {
     use super::*;
+    use libqdevice::base::VoteReason;
     use serde_json::json;
 
     #[test]

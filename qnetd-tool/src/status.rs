@@ -80,6 +80,8 @@ pub(crate) struct Summary<'a> {
     heading: Heading,
     /// Listening address. `None` if the daemon has sent no report.
     listen: Option<&'a str>,
+    /// The verdict about all clusters in English. The wording may change.
+    sentences: Vec<String>,
     /// The most urgent problem of each cluster and of the server, or why the daemon has sent no
     /// report.
     findings: Vec<Finding>,
@@ -103,6 +105,8 @@ struct Cluster<'a> {
     has_vote: bool,
     /// Whether the cluster keeps the vote of this server if any one node fails.
     keeps_vote: bool,
+    /// The verdict about this cluster in English. The wording may change.
+    sentence: String,
     connected: Vec<NodeId>,
     missing: Vec<NodeId>,
     #[serde(skip)]
@@ -115,7 +119,8 @@ impl<'a> Cluster<'a> {
     fn of(diagnosis: &'a ClusterDiagnosis) -> Self {
         let report = &diagnosis.report;
         let verdict = &diagnosis.verdict;
-        Self {
+        let mut cluster = Self {
+            sentence: String::new(),
             name: &report.name,
             algorithm: report.algorithm,
             quorate: verdict.quorate,
@@ -125,7 +130,9 @@ impl<'a> Cluster<'a> {
             missing: report.missing(),
             report,
             problem: diagnosis.problems.first(),
-        }
+        };
+        cluster.sentence = cluster.verdict();
+        cluster
     }
 
     fn severity(&self) -> Severity {
@@ -237,13 +244,22 @@ impl<'a> Summary<'a> {
             findings.sort_by_key(|finding| Reverse(finding.severity));
             findings
         };
-        Self {
+        let mut summary = Self {
             heading,
+            sentences: Vec::new(),
             listen: server.map(|it| &*it.listen),
             lost_clusters: server.map_or(&[], |it| &it.lost_clusters),
             findings,
             clusters,
+        };
+        if server.is_some() {
+            summary.sentences = summary
+                .headline()
+                .into_iter()
+                .map(|(_, line)| line)
+                .collect();
         }
+        summary
     }
 
     fn text(&self, screen: Screen) -> String {
@@ -265,8 +281,11 @@ impl<'a> Summary<'a> {
         } else {
             "To see whether a cluster would survive a failure, run corosync-qdevice-tool status on its nodes.\n"
         };
+        let headline = self.headline().into_iter();
         let sections = [
-            self.headline(screen),
+            headline
+                .map(|(severity, line)| screen.tint(severity, &line) + "\n")
+                .collect(),
             problems,
             screen.paint(&details),
             format!(
@@ -282,19 +301,19 @@ impl<'a> Summary<'a> {
     }
 
     /// Returns a line about the lost clusters, and one about the connected ones.
-    fn headline(&self, screen: Screen) -> String {
+    fn headline(&self) -> Vec<(Severity, String)> {
         let worst = self.clusters.first();
         let severity = worst.map_or(Severity::Ok, Cluster::severity);
-        let of_connected = screen.tint(severity, &self.verdict()) + "\n";
+        let of_connected = (severity, self.verdict());
         let lost = match self.lost_clusters {
-            [] => return of_connected,
+            [] => return vec![of_connected],
             [only] => format!("cluster \"{}\"", only.name.escape_debug()),
             several => format!("{} clusters", several.len()),
         };
-        let of_lost = screen.tint(Severity::Error, &format!("This arbiter has LOST {lost}."));
+        let of_lost = (Severity::Error, format!("This arbiter has LOST {lost}."));
         match worst {
-            Some(_) => format!("{of_lost}\n{of_connected}"),
-            None => format!("{of_lost}\n"),
+            Some(_) => vec![of_lost, of_connected],
+            None => vec![of_lost],
         }
     }
 
@@ -318,7 +337,7 @@ impl<'a> Summary<'a> {
                 "No cluster is connected. To add one, run corosync-qnetd-tool token CLUSTER"
                     .to_owned()
             }
-            ([only], ..) => only.verdict(),
+            ([only], ..) => only.sentence.clone(),
             (_, 0, 0) => {
                 format!(
                     "All {all} clusters are quorate and will keep this arbiter's vote if any one node fails."

@@ -1,16 +1,19 @@
-use libqdevice::base::{
-    Algorithm, Heuristics, NodeId, NodeName, NodeNames, TieBreaker, Trigger, Vote, VoteReason,
-    is_unprintable,
-};
+use libqdevice::base::{Algorithm, Heuristics, NodeId, NodeName, Vote, VoteReason, is_unprintable};
 use libqdevice::report::{ClusterReport, LinkFailure, Moment, VoteChange};
-use libqdevice::vote::Finding;
+use std::net::Ipv4Addr;
 
 pub use libqdevice::base::phrases::{nodes, sentence, verb};
+pub use qdevice_health::explanation::{finding, tie_breaker, trigger};
 
 /// Formats the cell of a node in a table: `1 db1`. Omits the domain, because tables are narrow.
 pub fn cell(id: NodeId, name: Option<&NodeName>) -> String {
-    let host = name.and_then(|name| name.as_str().split('.').next());
-    host.map_or_else(|| id.to_string(), |host| format!("{id} {host}"))
+    let Some(name) = name.map(NodeName::as_str) else {
+        return id.to_string();
+    };
+    match name.split_once('.') {
+        Some((host, _)) if name.parse::<Ipv4Addr>().is_err() => format!("{id} {host}"),
+        Some(_) | None => format!("{id} {name}"),
+    }
 }
 
 /// Proposes how a cluster that had another server before gets the vote from this one.
@@ -38,14 +41,6 @@ pub const fn algorithm(algorithm: Algorithm) -> &'static str {
     }
 }
 
-pub fn tie_breaker(names: &NodeNames, tie_breaker: TieBreaker) -> String {
-    match tie_breaker {
-        TieBreaker::Lowest => "the lowest node id".to_owned(),
-        TieBreaker::Highest => "the highest node id".to_owned(),
-        TieBreaker::Node(id) => names.phrase(id),
-    }
-}
-
 /// Returns the reason for the vote of a node as a clause.
 pub fn why(change: &VoteChange) -> &'static str {
     match (change.reason, change.new) {
@@ -70,42 +65,6 @@ pub const fn heuristics(heuristics: Heuristics) -> &'static str {
         Heuristics::Undefined => "no heuristics result",
         Heuristics::Pass => "heuristics passed",
         Heuristics::Fail => "heuristics failed",
-    }
-}
-
-/// Describes the event that caused a decision, such as `node 1 reported its membership`.
-pub fn trigger(names: &NodeNames, trigger: Trigger, by: Option<NodeId>) -> String {
-    match by {
-        Some(by) if trigger != Trigger::Time => {
-            format!("{} {}", names.phrase(by), trigger.clause())
-        }
-        Some(_) | None => trigger.clause().to_owned(),
-    }
-}
-
-/// Describes the result of a decision in a few words.
-pub fn finding(names: &NodeNames, finding: &Finding) -> String {
-    match finding {
-        Finding::NotJudged => "nothing to decide".to_owned(),
-        Finding::Unsettled => VoteReason::Unsettled.clause().to_owned(),
-        Finding::Nobody => VoteReason::Nobody.clause().to_owned(),
-        Finding::Partition { nodes, reason: why } => {
-            // A node that was removed since has no name.
-            let has_names = nodes.iter().any(|node| names.unique(*node).is_some());
-            let label = |node: &NodeId| {
-                if has_names {
-                    names.phrase(*node)
-                } else {
-                    node.to_string()
-                }
-            };
-            let labels: Vec<String> = nodes.iter().map(label).collect();
-            format!(
-                "partition {} gets the vote: {}",
-                labels.join(", "),
-                why.clause()
-            )
-        }
     }
 }
 
@@ -141,8 +100,16 @@ pub fn failure(failure: &LinkFailure, now: Moment) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use libqdevice::base::NodeNames;
     use libqdevice::report::{CommandResult, Decision};
     use serde_json::{from_value, json};
+
+    #[test]
+    fn cell_omits_domain_but_keeps_ip_address() {
+        let of = |name: &str| cell(NodeId(1), Some(&NodeName::new(name.as_bytes())));
+        assert_eq!(of("db1.example.org"), "1 db1");
+        assert_eq!(of("10.0.0.7"), "1 10.0.0.7");
+    }
 
     #[test]
     fn reads_words_of_later_releases() {

@@ -6,6 +6,7 @@
 
 pub mod checks;
 pub mod events;
+pub mod explanation;
 pub mod fix;
 pub mod forecast;
 pub mod judgement;

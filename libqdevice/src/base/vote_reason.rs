@@ -6,8 +6,10 @@ words! {
     /// The texts: a clause for sentences, then the log line of the server if a partition gets the
     /// vote for this reason.
     pub enum VoteReason {
-        /// There is no other partition.
-        Alone = "alone", "no other partition is connected to this arbiter", "no other partition is connected";
+        /// No other connected partition is eligible for the vote.
+        Alone = "alone",
+            "no other eligible partition is connected to this arbiter",
+            "no other eligible partition is connected";
         /// The chosen partition has more than half of the nodes.
         Majority = "majority", "it has more than half of the configured nodes", "majority of the configured nodes";
         /// The chosen partition has the highest score, based on its connected nodes and their

@@ -145,30 +145,6 @@ mod tests {
         assert_eq!(rows.collect::<Vec<_>>(), known);
     }
 
-    /// Pages show a word that they do not know as it is.
-    #[test]
-    fn cockpit_explains_only_known_words() {
-        let script = read("cockpit/qdevice/node.js") + &read("cockpit/qnetd/model.js");
-        for (name, table) in [
-            ("HEURISTICS", Heuristics::TABLE),
-            ("BECAUSE", VoteReason::TABLE),
-        ] {
-            let (_, rest) = script.split_once(&format!("const {name} = {{")).unwrap();
-            let (list, _) = rest.split_once("};").unwrap();
-            // Each text is in double quotes and follows its word.
-            let words = list
-                .split("\",")
-                .filter_map(|entry| entry.split_once(": \""));
-            let mut count = 0;
-            for (word, _) in words {
-                let word = word.trim().trim_matches('"');
-                assert!(table.iter().any(|(known, _)| *known == word), "{word}");
-                count += 1;
-            }
-            assert!(count > 1, "{name}");
-        }
-    }
-
     #[test]
     fn words_are_unique_and_lowercase() {
         for table in TABLES {

@@ -2,12 +2,14 @@
 
 use super::{MANAGER, Qnetd, ROOT};
 use crate::ipc;
-use libqdevice::base::{ClusterName, NodeId, TlsSupport};
+use libqdevice::base::{ClusterName, NodeId, NodeNames, TlsSupport};
 use libqdevice::report::{ClusterReport, Moment};
-use libqdevice::server::{Event, Server};
+use libqdevice::server::Event;
+use qdevice_health::explanation;
 use qdevice_system::clock::heading;
 use qdevice_system::ipc::Split;
 use qdevice_system::notify::bus::{Call, authorize, path, reload_certificates};
+use serde::Serialize;
 use std::fmt::Display;
 use zbus::fdo::{self, Error};
 use zbus::zvariant::ObjectPath;
@@ -51,12 +53,27 @@ impl Qnetd {
             .ok_or_else(|| invalid(format_args!("no node of cluster {name} is connected")))
     }
 
+    /// Returns the names of the nodes of a cluster. A cluster that is not connected has none.
+    async fn names(&self, cluster: ClusterName) -> fdo::Result<NodeNames> {
+        self.read(move |server, _, _, _| {
+            let report = server.cluster_report(&cluster, &|_| Moment::default());
+            report
+                .as_ref()
+                .map(ClusterReport::names)
+                .unwrap_or_default()
+        })
+        .await
+    }
+
     async fn history(&self, cluster: &str) -> fdo::Result<String> {
         // A disconnected cluster has no object, but may have a history.
         let name = self.find(cluster).await.unwrap_or_else(|_| cluster.into());
+        let names = self.names(name.clone()).await?;
         let found = self.read(move |server, _, failures, _| ipc::history(server, failures, &name));
         let unknown = || invalid(format_args!("cluster {cluster} is unknown"));
-        serde_json::to_string(&found.await?.ok_or_else(unknown)?).map_err(invalid)
+        let history = found.await?.ok_or_else(unknown)?;
+        let describe = |decision| explanation::of_decision(&names, decision);
+        with_sentences(&history, history.decisions.iter().map(describe).collect())
     }
 
     async fn what_if(
@@ -67,20 +84,16 @@ impl Qnetd {
         if partitions.len() + unreachable.len() > LONGEST_SPLIT {
             return Err(invalid("the split is too long"));
         }
-        let cluster = name.clone();
-        let report = move |server: &Server, _: &_, _: &_, _: &_| {
-            let report = server.cluster_report(&cluster, &|_| Moment::default());
-            report.as_ref().map(ClusterReport::names)
-        };
-        let names = self.read(report).await?;
+        let names = self.names(name.clone()).await?;
         let partitions = partitions.as_bytes();
         let unreachable = unreachable.as_bytes();
-        let split = Split::parse(partitions, unreachable, &names.unwrap_or_default());
+        let split = Split::parse(partitions, unreachable, &names);
         let Split { parts, unreachable } = split.map_err(invalid)?;
         let answer = self.read(move |server, _, _, _| {
             server.what_if(&name, &parts, &unreachable, heading("qnetd-what-if"))
         });
-        serde_json::to_string(&answer.await?.map_err(invalid)?).map_err(invalid)
+        let answer = answer.await?.map_err(invalid)?;
+        with_sentences(&answer, explanation::of_what_if(&names, &answer).into())
     }
 
     async fn disconnect(&self, (name, id): (&str, u32)) -> fdo::Result<()> {
@@ -109,6 +122,17 @@ impl Qnetd {
 /// Maximum length of a simulated split in bytes. Any user may request one, and the hub must not be
 /// busy with it for long.
 const LONGEST_SPLIT: usize = 4096;
+
+/// Returns a report as JSON, with the additional field `sentences`.
+fn with_sentences(report: &impl Serialize, sentences: Vec<String>) -> fdo::Result<String> {
+    #[derive(Serialize)]
+    struct Described<'a, T> {
+        #[serde(flatten)]
+        report: &'a T,
+        sentences: Vec<String>,
+    }
+    serde_json::to_string(&Described { report, sentences }).map_err(invalid)
+}
 
 fn invalid(error: impl Display) -> Error {
     Error::InvalidArgs(error.to_string())

@@ -5,6 +5,7 @@ use libqdevice::base::{ClusterName, TieBreaker, Vote, VoteReason};
 use libqdevice::report::{ClusterReport, HealthLevel, NodeReport};
 use libqdevice::vote::Finding;
 use qdevice_health::events::NO_VOTE;
+use qdevice_health::explanation;
 use qdevice_system::notify::bus::{Interface, Objects, numbers, path};
 
 const CLUSTER: &str = "org.corosync.Qnetd1.Cluster";
@@ -49,6 +50,7 @@ pub(super) fn of_cluster(
         ],
         variables: vec![
             ("Chosen", numbers(&finding.nodes()).into()),
+            ("Explanation", explanation::of_cluster(report).into()),
             ("HealthLevel", level.word().into()),
             ("NodeNames", names.into()),
             ("Reason", reason.word().into()),

@@ -10,11 +10,12 @@ use std::process::{ChildStdin, ChildStdout, Command, Stdio};
 use std::time::Duration;
 use test_support::process::Process;
 
-/// A page in a browser.
+/// A browser with at least one window.
 pub(crate) struct Browser {
     commands: ChildStdin,
     answers: BufReader<ChildStdout>,
-    session: Value,
+    /// The window to which commands apply.
+    pub(crate) window: Value,
     /// Script errors and blocked content.
     faults: Vec<String>,
     _process: Process,
@@ -33,18 +34,25 @@ impl Browser {
         let mut browser = Self {
             commands: process.stdin.take().unwrap(),
             answers: BufReader::new(process.stdout.take().unwrap()),
-            session: Value::Null,
+            window: Value::Null,
             faults: Vec::new(),
             _process: process,
         };
-        let created = browser.call("Target.createTarget", json!({"url": "about:blank"}));
-        let target = json!({"targetId": created["targetId"], "flatten": true});
-        browser.session = browser.call("Target.attachToTarget", target)["sessionId"].clone();
-        browser.call("Runtime.enable", json!({}));
-        browser.call("Log.enable", json!({}));
-        browser.resize(1280, 900);
-        browser.call("Page.navigate", json!({"url": url}));
+        browser.open_window(url);
         browser
+    }
+
+    /// Opens a page in a new window, to which the following commands apply.
+    pub(crate) fn open_window(&mut self, url: &str) {
+        self.window = Value::Null;
+        let blank = json!({"url": "about:blank", "newWindow": true});
+        let created = self.call("Target.createTarget", blank);
+        let target = json!({"targetId": created["targetId"], "flatten": true});
+        self.window = self.call("Target.attachToTarget", target)["sessionId"].clone();
+        self.call("Runtime.enable", json!({}));
+        self.call("Log.enable", json!({}));
+        self.resize(1280, 900);
+        self.call("Page.navigate", json!({"url": url}));
     }
 
     pub(crate) fn resize(&mut self, width: u32, height: u32) {
@@ -56,8 +64,8 @@ impl Browser {
     /// Sends a command and returns the result. `Null` if it failed.
     pub(crate) fn call(&mut self, method: &str, parameters: Value) -> Value {
         let mut command = json!({"id": 1, "method": method, "params": parameters});
-        if !self.session.is_null() {
-            command["sessionId"] = self.session.clone();
+        if !self.window.is_null() {
+            command["sessionId"] = self.window.clone();
         }
         write!(self.commands, "{command}\0").unwrap();
         loop {
@@ -84,11 +92,21 @@ impl Browser {
     }
 
     /// Waits until a script returns true. Returns the time that this took, in milliseconds.
-    #[expect(clippy::disallowed_methods, reason = "the page changes at any time")]
     pub(crate) fn until(&mut self, script: &str) -> u64 {
+        self.until_current(|| script.to_owned())
+    }
+
+    /// Variant of [`Self::until`] for an expectation that may change while it waits.
+    #[expect(clippy::disallowed_methods, reason = "the page changes at any time")]
+    pub(crate) fn until_current(&mut self, mut script: impl FnMut() -> String) -> u64 {
         let start: Time = clock::now();
-        while self.run(script) != json!(true) {
+        loop {
+            let script = script();
+            let is_true = self.run(&script) == json!(true);
             let waited = clock::now().since(start);
+            if is_true {
+                return waited;
+            }
             // With 300 clusters, the page needs half a minute on a very busy machine.
             if waited > 120_000 {
                 let page = self.run("document.body.innerText");
@@ -96,7 +114,41 @@ impl Browser {
             }
             std::thread::sleep(Duration::from_millis(20));
         }
-        clock::now().since(start)
+    }
+
+    /// Waits until the first element that matches `selector` is visible and contains `text`.
+    pub(crate) fn until_shown(&mut self, selector: &str, text: &str) -> u64 {
+        self.until(&shows(selector, text))
+    }
+
+    /// Returns the position of the centre of an element.
+    pub(crate) fn centre(&mut self, selector: &str) -> [f64; 2] {
+        let script = format!(
+            "(box => [box.x + box.width / 2, box.y + box.height / 2])
+                (document.querySelector({selector:?}).getBoundingClientRect())"
+        );
+        serde_json::from_value(self.run(&script)).unwrap()
+    }
+
+    /// Presses the mouse button at one position, and releases it at another.
+    pub(crate) fn drag(&mut self, from: [f64; 2], to: [f64; 2]) {
+        for (kind, [x, y]) in [
+            ("mousePressed", from),
+            ("mouseMoved", to),
+            ("mouseReleased", to),
+        ] {
+            let event = json!({"type": kind, "x": x, "y": y, "button": "left", "clickCount": 1});
+            self.call("Input.dispatchMouseEvent", event);
+        }
+    }
+
+    /// Sends a click event to an element. `number` is 2 for the second click of a double click.
+    pub(crate) fn click(&mut self, selector: &str, number: u32) {
+        let script = format!(
+            "document.querySelector({selector:?}).dispatchEvent(
+                new MouseEvent('click', {{bubbles: true, detail: {number}}}))"
+        );
+        assert_eq!(self.run(&script), json!(true), "{selector}");
     }
 
     /// Saves a picture of the window as PNG.
@@ -132,6 +184,15 @@ impl Browser {
         event["type"] = json!("keyUp");
         self.call("Input.dispatchKeyEvent", event);
     }
+}
+
+/// Returns a script that tests whether an element is visible and contains `text`.
+pub(crate) fn shows(selector: &str, text: &str) -> String {
+    format!(
+        "(it => it.checkVisibility() && it.textContent.includes({}))
+            (document.querySelector({selector:?}))",
+        json!(text)
+    )
 }
 
 impl Drop for Browser {

@@ -17,6 +17,8 @@ pub(crate) struct Clusters {
     runtime: Runtime,
     address: SocketAddr,
     layouts: BTreeMap<String, watch::Sender<Layout>>,
+    /// Start of the node names of the clusters that are added next.
+    pub(crate) prefix: &'static str,
 }
 
 /// Partitions of a cluster.
@@ -25,6 +27,8 @@ struct Layout {
     /// Sequence number in the ring ids of all partitions.
     seq: u64,
     partitions: Vec<Vec<u32>>,
+    /// Start of the name of each node, which ends with its id.
+    prefix: &'static str,
 }
 
 impl Clusters {
@@ -34,10 +38,11 @@ impl Clusters {
             runtime: builder.worker_threads(1).enable_all().build().unwrap(),
             address,
             layouts: BTreeMap::new(),
+            prefix: "db",
         }
     }
 
-    /// Adds a cluster with nodes 1 to `nodes`. They have the names `db1`, `db2` and so on.
+    /// Adds a cluster with nodes 1 to `nodes`. By default, their names are `db1`, `db2` and so on.
     pub(crate) fn add(&mut self, name: &str, nodes: u32) {
         self.add_with(name, nodes, None);
     }
@@ -45,7 +50,11 @@ impl Clusters {
     /// Adds a cluster whose nodes use TLS, if there is a connector.
     pub(crate) fn add_with(&mut self, name: &str, nodes: u32, tls: Option<&Connector>) {
         let partitions = vec![(1..=nodes).collect()];
-        let (sender, layout) = watch::channel(Layout { seq: 4, partitions });
+        let (sender, layout) = watch::channel(Layout {
+            seq: 4,
+            partitions,
+            prefix: self.prefix,
+        });
         self.layouts.insert(name.to_owned(), sender);
         for id in 1..=nodes {
             let (address, name, mut layout) = (self.address, name.to_owned(), layout.clone());
@@ -100,7 +109,8 @@ async fn serve(
     tls: Option<&Connector>,
 ) -> Result<(), LinkError> {
     let mut link = Framed::new(Transport::Plain(stream), LIMIT);
-    let names = (1..=nodes).map(|id| (NodeId(id), NodeName::from(format!("db{id}"))));
+    let prefix = layout.borrow().prefix;
+    let names = (1..=nodes).map(|id| (NodeId(id), NodeName::from(format!("{prefix}{id}"))));
     let init = Message::Init(Init {
         heartbeat: Some(Millis(60_000)),
         node_names: names.collect(),

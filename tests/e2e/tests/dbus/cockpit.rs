@@ -1,81 +1,12 @@
-//! Tests the Cockpit pages in a browser, as a user without administrative access.
+//! Tests the layout and the controls of the Cockpit pages in a browser.
 
-use crate::browser::Browser;
-use crate::bus::{AuditedBus, has_owner, start, start_bus, wait_for};
-use crate::clusters::Clusters;
-use crate::inside::is_inside_with;
-use crate::{QDEVICE, QNETD, boot, testbed};
-use e2e::stage::Testbed;
+use crate::browser::shows;
+use crate::bus::{start_bus, wait_for};
+use crate::cockpit_host::{arbiter_with, gain_access, is_inside, open, start_nodes, url};
+use crate::testbed;
+use rustix::process::{Pid, Signal, kill_process};
 use serde_json::json;
-use std::fs;
-use std::net::TcpStream;
-use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
-use std::process::Command;
-use test_support::bus::top;
-use test_support::process::Process;
-
-/// Runs a test in namespaces with a network of its own. `name` starts with the module.
-pub(crate) fn is_inside(name: &str) -> bool {
-    let programs = ["chromium", "cockpit-bridge", "setpriv", "ip"];
-    // The pages need a fixed port, so each test has a network of its own.
-    let inside = is_inside_with(name, &["--net"], &programs);
-    if inside {
-        let up = Command::new("ip")
-            .args(["link", "set", "lo", "up"])
-            .status();
-        assert!(up.unwrap().success());
-    }
-    inside
-}
-
-/// Starts Cockpit with the pages of a package, and opens its page.
-pub(crate) fn open(package: &str, fragment: &str) -> (Browser, Process) {
-    let folder = format!("/run/share/cockpit/{package}");
-    fs::create_dir_all(&folder).unwrap();
-    for source in ["shared", package] {
-        for file in fs::read_dir(top("cockpit").join(source)).unwrap() {
-            let file = file.unwrap();
-            fs::copy(file.path(), Path::new(&folder).join(file.file_name())).unwrap();
-        }
-    }
-    // Copied, because other users may not be able to reach the original.
-    fs::copy(env!("CARGO_BIN_EXE_loopback-demo"), "/run/tools").unwrap();
-    let tool = "#!/bin/sh\nexec /run/tools qdevice-tool \"$@\"\n";
-    fs::write("/run/corosync-qdevice-tool", tool).unwrap();
-    let executable = fs::Permissions::from_mode(0o755);
-    fs::set_permissions("/run/corosync-qdevice-tool", executable).unwrap();
-    let mut command = Command::new("setpriv");
-    command
-        .args(["--reuid=nobody", "--regid=nogroup", "--clear-groups"])
-        .args([
-            "/usr/lib/cockpit/cockpit-ws",
-            "--no-tls",
-            "--address=127.0.0.1",
-            "--port=9090",
-        ])
-        .arg("--local-session=cockpit-bridge")
-        .env("PATH", "/run:/usr/bin:/bin")
-        .env("HOME", "/run/home")
-        .env("XDG_DATA_HOME", "/run/share");
-    let cockpit = start(&mut command);
-    wait_for("Cockpit", || TcpStream::connect("127.0.0.1:9090").is_ok());
-    let page = format!("http://127.0.0.1:9090/cockpit/@localhost/{package}/index.html#/{fragment}");
-    (Browser::open(&page), cockpit)
-}
-
-/// Starts an arbiter with these clusters and their numbers of nodes.
-fn arbiter_with(clusters: &[(&str, u32)]) -> (AuditedBus, Testbed, Clusters) {
-    let bus = start_bus();
-    let mut testbed = testbed();
-    testbed.start_arbiter().unwrap();
-    let mut all = Clusters::new(testbed.address());
-    for (name, nodes) in clusters {
-        all.add(name, *nodes);
-    }
-    wait_for("the name", || has_owner(QNETD));
-    (bus, testbed, all)
-}
 
 #[test]
 fn split_appears_within_a_second() {
@@ -100,19 +31,20 @@ fn split_appears_within_a_second() {
     // The machine may be busy: one of five splits must be shown in time.
     while times.len() < 5 && times.iter().all(|time| *time >= 1000) {
         clusters.split("prod", &[&[1, 2], &[3, 4]]);
-        times.push(browser.until(&why("db1 and db2 have the vote: the partitions are equal")));
+        let why = "The partition of db1 and db2 wins, because the partitions are tied";
+        times.push(browser.until_shown("#why", why));
         assert_eq!(browser.run(worst), json!("prod"));
         clusters.split("prod", &[&[1, 2, 3, 4]]);
         browser.until(all_are_fine);
         browser.until("document.querySelectorAll('.rank2').length === 0");
     }
     assert!(times.iter().any(|time| *time < 1000), "{times:?} ms");
-    assert_eq!(browser.run("window.isSamePage"), json!(true));
 
     testbed.kill_arbiter().unwrap();
     browser.until("document.getElementById('server').textContent.includes('not running')");
     testbed.start_arbiter().unwrap();
     browser.until(all_are_fine);
+    assert_eq!(browser.run("window.isSamePage"), json!(true));
 }
 
 #[test]
@@ -121,8 +53,8 @@ fn limited_access_can_only_simulate() {
         return;
     }
     let (_bus, testbed, _clusters) = arbiter_with(&[("prod", 4)]);
-    let (mut browser, _cockpit) = open("qnetd", "prod");
-    browser.until(&why("db1, db2, db3 and db4 have the vote"));
+    let (mut browser, _cockpit) = open("qnetd", "");
+    browser.until(&why("The partition of db1, db2, db3 and db4 wins"));
     browser.run("document.querySelector('#nodes button').click()");
     browser.until("document.getElementById('error').textContent.includes('administrative access')");
     assert!(!testbed.logs().contains("An administrator requested"));
@@ -147,51 +79,152 @@ fn why(text: &str) -> String {
 }
 
 #[test]
-fn node_page_shows_vote_and_problems() {
-    if !is_inside("cockpit::node_page_shows_vote_and_problems") {
+fn node_can_be_dragged_past_either_end() {
+    if !is_inside("cockpit::node_can_be_dragged_past_either_end") {
         return;
     }
-    let _bus = start_bus();
-    let mut testbed = testbed();
-    boot(&mut testbed);
-    wait_for("the name", || has_owner(QDEVICE));
-    let (mut browser, _cockpit) = open("qdevice", "");
-    browser.until(&why("This node has the vote of 127."));
-    browser.until("document.querySelector('#findings .fix') !== null");
+    let (_bus, _testbed, _clusters) = arbiter_with(&[("prod", 4)]);
+    let (mut browser, _cockpit) = open("qnetd", "");
+    browser.until(&why("The partition of db1, db2, db3 and db4 wins"));
+    browser.click("#what-if", 1);
+    browser.until(&why("db1, db2, db3 and db4 would have the vote"));
+    for (node, distance, result) in [
+        ("[data-key='node 3']", -350.0, "db1, db2 and db4 would have"),
+        ("[data-key='node 4']", 200.0, "db1 and db2 would have"),
+    ] {
+        let [x, y] = browser.centre(node);
+        browser.drag([x, y], [x + distance, y]);
+        browser.until(&why(result));
+    }
+    browser.until_shown("[aria-label^='db3, partition 1 of 3']", "db3");
+    browser.until_shown("[aria-label^='db4, partition 3 of 3']", "db4");
+    browser.until_shown("#why", "(db3 | db4) are too small");
+}
 
-    let arbiter = |host: &str, state: &str, vote: &str| json!({"host": host, "port": 5403, "vote": vote, "link": {"state": state}});
-    let mut servers = json!([
-        arbiter("one", "connected", "ack"),
-        arbiter("two", "connected", "nack"),
-        arbiter("three", "disconnected", "nack"),
-    ]);
-    servers[1]["counts"] = json!(false);
-    let status = json!({"servers": servers, "findings": [], "heuristics": {"mode": "off"}});
-    fs::write("/run/status", status.to_string()).unwrap();
-    fs::write("/run/corosync-qdevice-tool", "#!/bin/sh\ncat /run/status\n").unwrap();
-    testbed.kill_arbiter().unwrap();
-    let text = "document.getElementById('arbiters').innerText";
-    browser.until(&format!("{text}.includes('one:5403, vote granted')"));
-    browser.until(&format!(
-        "{text}.includes('two:5403, vote not granted, not active')"
-    ));
-    browser.until(&format!("{text}.includes('three:5403, not connected')"));
-    browser.until(&why("This node is not connected to 127."));
-    browser
-        .until("document.getElementById('cure').innerText.startsWith('Fix: start corosync-qnetd')");
-    browser.until("document.getElementById('run').hidden");
+#[test]
+fn double_click_disconnects_one_node() {
+    if !is_inside("cockpit::double_click_disconnects_one_node") {
+        return;
+    }
+    let (_bus, testbed, clusters) = arbiter_with(&[("prod", 4)]);
+    let (mut browser, _cockpit) = open("qnetd", "");
+    let _root = gain_access(&mut browser);
+    let requests = || testbed.logs().matches("An administrator requested").count();
+    browser.until("document.querySelectorAll('#nodes button').length === 4");
+    browser.click("#nodes button", 1);
+    wait_for("the first request", || requests() == 1);
+    // The next row moves under the pointer while the node is away.
+    clusters.split("prod", &[&[2, 3, 4]]);
+    browser.until_shown("#nodes tr", "db2");
+    browser.click("#nodes button", 2);
 
-    // An administrator sees the verdict, and the fix of the doctor instead of the daemon's.
-    let finding = json!({"severity": "error", "text": "It is replaced", "remedy": "leave it off"});
-    let verdict = json!({"survives": false, "sentences": ["It does NOT survive."]});
-    let servers = [arbiter("2001:db8::1", "connected", "ack")];
-    let status =
-        json!({"votes": {}, "verdict": verdict, "findings": [finding], "servers": servers});
-    fs::write("/run/status", status.to_string()).unwrap();
-    browser.run("document.getElementById('again').click()");
-    browser.until("document.getElementById('verdict').innerText === 'It does NOT survive.'");
-    browser.until("document.body.innerText.match(/Fix: .*/g).join() === 'Fix: leave it off'");
-    browser.until(&format!("{text}.includes('[2001:db8::1]:5403')"));
+    // Once a later click has had its effect, the earlier one has had enough time.
+    browser.click("[data-key='disconnect 4']", 1);
+    browser.until_shown("#events", "db4 of cluster prod at");
+    let events = browser.run("document.getElementById('events').textContent");
+    assert!(
+        !events.to_string().contains("db2 of cluster prod at"),
+        "{events}"
+    );
+    assert_eq!(requests(), 2);
+}
+
+#[test]
+fn phone_always_has_way_back_to_list() {
+    if !is_inside("cockpit::phone_always_has_way_back_to_list") {
+        return;
+    }
+    let (_bus, _testbed, clusters) = arbiter_with(&[("prod", 2), ("shop", 2)]);
+    let (mut browser, _cockpit) = open("qnetd", "");
+    browser.resize(390, 760);
+    let shop = "#clusters [data-key=shop]";
+    for is_connected in [true, false] {
+        browser.until_shown(shop, "2 nodes");
+        browser.click(shop, 1);
+        browser.until("!document.getElementById('fleet').checkVisibility()");
+        browser.until_shown("#name", "shop");
+        if !is_connected {
+            clusters.split("shop", &[]);
+            browser.until_shown("#arbiter", "shop has disconnected");
+            browser.until("!document.getElementById('picture').checkVisibility()");
+        }
+        browser.until_shown("#back", "All clusters");
+        browser.click("#back", 1);
+        browser.until_shown("#clusters", "prod");
+    }
+    browser.run("location.hash = '#/?cluster=unknown'");
+    browser.until_shown("#unknown", "No node of this cluster is connected");
+    browser.until_shown("#back", "All clusters");
+}
+
+#[test]
+fn unusual_names_are_shown_like_others() {
+    if !is_inside("cockpit::unusual_names_are_shown_like_others") {
+        return;
+    }
+    let names = ["..", ".", "-a/b?c=d&e#f"];
+    let (_bus, _testbed, mut clusters) = arbiter_with(&[]);
+    clusters.prefix = "10.0.0.";
+    for name in names {
+        clusters.add(name, 2);
+    }
+    let (mut browser, _cockpit) = open("qnetd", "");
+    let _root = gain_access(&mut browser);
+    for name in names {
+        let link = format!("#clusters [data-key='{name}']");
+        browser.until_shown(&link, "2 nodes");
+        browser.click(&link, 1);
+        browser.until(&format!(
+            "document.getElementById('name').textContent === '{name}'"
+        ));
+        browser.until_shown(
+            "#history",
+            &format!("10.0.0.2 of cluster {name} has connected"),
+        );
+        browser.click("#what-if", 1);
+        browser.until(&why("10.0.0.1 and 10.0.0.2 would have the vote"));
+    }
+    let labels = "[...document.querySelectorAll('#picture .name')].map(it => it.textContent)";
+    assert_eq!(browser.run(labels), json!(["10.0.0.1", "10.0.0.2"]));
+}
+
+#[test]
+fn slow_daemon_is_not_called_stopped() {
+    if !is_inside("cockpit::slow_daemon_is_not_called_stopped") {
+        return;
+    }
+    let (_bus, mut testbed, _clusters) = arbiter_with(&[]);
+    start_nodes(&mut testbed);
+    let arbiter = Pid::from_raw(testbed.arbiter_id().unwrap().try_into().unwrap()).unwrap();
+    let signal_daemons = |signal| {
+        kill_process(arbiter, signal).unwrap();
+        testbed.signal(1, signal).unwrap();
+    };
+    signal_daemons(Signal::STOP);
+    let (mut browser, cockpit) = open("qnetd", "");
+    let arbiter_page = browser.window.clone();
+    browser.open_window(&url("qdevice", ""));
+    let pages = [
+        (arbiter_page, "listening on"),
+        (browser.window.clone(), "of cluster loopback"),
+    ];
+    for (page, _) in &pages {
+        browser.window = page.clone();
+        browser.until_shown("#stale", "This page is out of date");
+        assert_eq!(browser.run(&shows("header", "Connecting…")), json!(true));
+        assert_eq!(browser.run(&shows("#start", "Start")), json!(false));
+    }
+    signal_daemons(Signal::CONT);
+    for (page, header) in &pages {
+        browser.window = page.clone();
+        browser.until_shown("header", header);
+        browser.until("document.getElementById('stale').hidden");
+    }
+    drop(cockpit);
+    for (page, _) in pages {
+        browser.window = page;
+        browser.until_shown("#stale", "This page is out of date");
+    }
 }
 
 #[test]
@@ -214,10 +247,10 @@ fn pages_start_services_and_first_cluster() {
         browser.run(&format!("{button}.click()"));
         browser.until(&has_failed("corosync-qdevice"));
     }
+    let (mut browser, _cockpit) = open("qnetd", "");
     let moved = json!({"findings": [{"code": "no-database", "text": "It has moved", "remedy": "leave it off"}]});
     let tool = format!("#!/bin/sh\necho '{moved}'\nexit 3\n");
     test_support::script::install(Path::new("/run/corosync-qnetd-tool"), 0o755, &tool);
-    let (mut browser, _cockpit) = open("qnetd", "");
     browser.until("document.getElementById('problems').innerText.endsWith('Fix: leave it off')");
     browser.until(&format!("!{button}.hidden"));
     browser.run(&format!("{button}.click()"));

@@ -8,6 +8,8 @@ mod browser;
 mod bus;
 mod clusters;
 mod cockpit;
+mod cockpit_host;
+mod cockpit_status;
 mod flood;
 mod forced;
 mod inside;

@@ -9,21 +9,19 @@
 use crate::browser::Browser;
 use crate::bus::{has_owner, start, start_bus, wait_for};
 use crate::clusters::Clusters;
-use crate::cockpit::{is_inside, open};
-use crate::{QDEVICE, QNETD, testbed};
+use crate::cockpit_host::{gain_access, is_inside, open, set_members, start_nodes};
+use crate::{QNETD, testbed};
 use e2e::authority::create_database;
-use e2e::stage::Testbed;
 use libqdevice::base::RingId;
 use qdevice_pki::certs::{
     Authority, CertifiedName, Credential, Key, KeyKind, Request, SERVER_NAME, generate_key,
 };
 use qdevice_pki::tls::Connector;
 use qdevice_system::clock::wall_now;
-use serde_json::{Value, json};
+use serde_json::json;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::{env, fs};
-use test_support::namespaces::empty;
 use test_support::process::Process;
 
 /// Folder for the pictures. `None` if nobody wants any.
@@ -69,12 +67,11 @@ fn key() -> Key {
 fn arbiter() -> Process {
     let mut command = Command::new(env!("CARGO_BIN_EXE_loopback-demo"));
     command.args(["qnetd", "-f", "-s", "on", "-c", "on"]);
-    for setting in [
-        "nss_db_dir=/run/nssdb",
-        "lock_file=/run/lock",
-        "local_socket_file=/run/socket",
-        "state_file=/run/state",
-    ] {
+    fs::create_dir("/run/corosync-qnetd").unwrap();
+    // The tool finds the history with this option.
+    let options = "COROSYNC_QNETD_OPTIONS=\"-S state_file=/run/state\"\n";
+    fs::write("/etc/default/corosync-qnetd", options).unwrap();
+    for setting in ["nss_db_dir=/run/nssdb", "state_file=/run/state"] {
         command.args(["-S", setting]);
     }
     let arbiter = start(&mut command);
@@ -134,22 +131,24 @@ fn of_the_server() {
     browser.until("document.querySelectorAll('#clusters .rank2').length === 2");
     browser.until("document.querySelectorAll('#clusters .rank3').length === 1");
     browser.until("document.getElementById('why').textContent.includes('tie-breaker')");
+    browser.until("document.getElementById('problems').children.length === 0");
     save(&mut browser, "split", WIDE);
     style(&mut browser, "dark");
     save(&mut browser, "dark", WIDE);
     style(&mut browser, "light");
     save(&mut browser, "phone-list", PHONE);
-    browser.run("location.hash = '#/prod-west'");
+    browser.run("location.hash = '#/?cluster=prod-west'");
     save(&mut browser, "phone", PHONE);
-    browser.run("location.hash = '#/web'");
+    browser.run("location.hash = '#/?cluster=web'");
     save(&mut browser, "missing", WIDE);
-    browser.run("location.hash = '#/billing'");
+    browser.run("location.hash = '#/?cluster=billing'");
     browser.run("document.getElementById('what-if').focus()");
     browser.press("Enter");
     browser.until("document.getElementById('why').textContent.includes('db3 would have')");
     browser.press("Tab");
     browser.press("ArrowRight");
     browser.until("document.getElementById('why').textContent.startsWith('db2 and db3 would')");
+    browser.until_shown("#history", "gets the vote");
     save(&mut browser, "what-if", WIDE);
 
     let Some(many) = env::var_os("COCKPIT_CLUSTERS") else {
@@ -186,25 +185,14 @@ fn of_a_node() {
 
     let mut testbed = testbed();
     testbed.start_arbiter().unwrap();
-    empty(&["/etc/corosync"]);
-    // The doctor looks for this node in its node list.
-    let address = ["address", "add", "192.0.2.1/32", "dev", "lo"];
-    assert!(Command::new("ip").args(address).status().unwrap().success());
-    for id in [1, 2] {
-        let cluster = ["--set", "totem.cluster_name=prod-west"];
-        testbed.start_node(id, &[1, 2], &cluster).unwrap();
-        testbed.send_event(id, "ring 1/4 sees 1 2").unwrap();
-    }
-    wait_for("the name", || has_owner(QDEVICE));
-    testbed
-        .until_cast(&[1, 2], RingId::new(1, 4), true)
-        .unwrap();
-    record_answers(&testbed, &[1, 2]);
-    browser.call("Page.reload", json!({}));
-    browser.until("document.getElementById('why')?.textContent.includes('has the vote') === true");
+    start_nodes(&mut testbed);
+    let _root = gain_access(&mut browser);
     browser.until("document.querySelectorAll('#forecast li').length === 4");
     browser.until("document.querySelector('#findings .warning') !== null");
-    save(&mut browser, "fine", (1080, 640));
+    browser.until_shown("#verdict", "3 of 3 votes");
+    browser.until_shown("#findings", "checks passed");
+    browser.until("!document.body.innerText.includes('timed out')");
+    save(&mut browser, "fine", (1080, 720));
     style(&mut browser, "dark");
     save(&mut browser, "dark", LOW);
     style(&mut browser, "light");
@@ -216,55 +204,8 @@ fn of_a_node() {
         .unwrap();
     testbed.send_event(1, "ring 1/12 sees 1").unwrap();
     testbed.send_event(2, "ring 2/12 sees 2").unwrap();
+    set_members(&[1], 0);
     browser.until("document.getElementById('quorum').textContent === 'No quorum'");
-    browser.until("document.getElementById('why').textContent.includes('This node is not')");
-    record_answers(&testbed, &[1]);
-    browser.run("document.getElementById('again').click()");
     browser.until("document.querySelector('#findings .error') !== null");
     save(&mut browser, "blocked", LOW);
-}
-
-/// Runs the real tool for node 1, whose partition has these members. The page, which does not run
-/// as root, gets its answers.
-fn record_answers(testbed: &Testbed, members: &[u32]) {
-    let status: Value = serde_json::from_str(&testbed.ask(1, "json status").unwrap()).unwrap();
-    let (host, port) = (
-        status["server"]["host"].as_str().unwrap(),
-        &status["server"]["port"],
-    );
-    let node =
-        |id| format!("node {{\nname: node{id}\nnodeid: {id}\nring0_addr: 192.0.2.{id}\n}}\n");
-    let conf = format!(
-        "totem {{\nversion: 2\ncluster_name: prod-west\n}}\nnodelist {{\n{}{}}}\nquorum {{\nprovider: corosync_votequorum\n\
-         device {{\nmodel: net\nvotes: 1\ntimeout: {}\nnet {{\nhost: {host}\nport: {port}\ntls: off\nalgorithm: ffsplit\n}}\n}}\n}}\n",
-        node(1),
-        node(2),
-        status["timeout_ms"]
-    );
-    fs::write("/etc/corosync/corosync.conf", conf).unwrap();
-    let voter = |id| {
-        let state = if members.contains(&id) {
-            "member"
-        } else {
-            "dead"
-        };
-        json!({"id": id, "state": state, "votes": 1, "device": ["registered", "alive", "cast-vote"]})
-    };
-    let quorate = members.len() == 2;
-    let view = json!({"schema": 1, "report": "qdevice-quorum", "version": "1", "at_ms": 1, "node": 1, "quorate": quorate,
-        "expected_votes": 3, "highest_expected": 3, "quorum": 2, "total_votes": if quorate { 3 } else { 1 }, "flags": [],
-        "nodes": [voter(1), voter(2)], "device_votes": 1, "token_ms": 3000, "consensus_ms": 3600});
-    for option in ["doctor", "forecast", "-s"] {
-        let mut tool = Command::new(env!("CARGO_BIN_EXE_loopback-demo"));
-        tool.env("VOTEQUORUM", view.to_string());
-        tool.args(["qdevice-tool", option, "--json", "-p"])
-            .arg(testbed.node_socket(1));
-        fs::write(
-            format!("/run/answer{option}"),
-            tool.output().unwrap().stdout,
-        )
-        .unwrap();
-    }
-    let tool = "#!/bin/sh\ncat \"/run/answer$1\"\n";
-    fs::write("/run/corosync-qdevice-tool", tool).unwrap();
 }

@@ -8,11 +8,12 @@ use zbus::zvariant::{Structure, StructureBuilder, Value};
 /// properties.
 ///
 /// The last arguments are the sequence number and the details. Details always contain `time` in
-/// microseconds since 1970, UTC, and `text` if the event has one.
+/// microseconds since 1970, UTC, and `sentence`, and `text` if the event has one.
 #[expect(clippy::too_many_lines, reason = "one arm for each event")]
 pub fn signal(record: &Record) -> Option<(&'static str, Structure<'static>)> {
     let event = &record.event;
     let mut details = BTreeMap::from([("time", Value::from(record.at_ms.saturating_mul(1000)))]);
+    details.insert("sentence", event.to_string().into());
     if let Some(text) = &event.text {
         details.insert("text", text.clone().into());
     }

@@ -1,0 +1,335 @@
+//! Compares the open Cockpit pages with the tools while the state of a cluster changes.
+
+use crate::browser::{Browser, shows};
+use crate::bus::{property, wait_for};
+use crate::cockpit_host::{
+    arbiter_with, gain_access, is_inside, open, output_of, set_members, start_nodes, url,
+};
+use crate::{QNETD, ROOT};
+use e2e::stage::{TOGETHER, Testbed};
+use libqdevice::base::RingId;
+use serde_json::{Value, json};
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Access {
+    Limited,
+    Administrative,
+}
+
+fn json_of(tool: &str, args: &[&str]) -> Value {
+    serde_json::from_str(&output_of(tool, &[args, &["--json"]].concat())).unwrap()
+}
+
+fn list(value: &Value) -> &[Value] {
+    value.as_array().unwrap()
+}
+
+fn text(value: &Value) -> &str {
+    value.as_str().unwrap()
+}
+
+/// Returns a script that tests whether the elements that match `selector` have exactly these texts.
+fn has_texts(selector: &str, texts: &[impl Clone + Into<Value>]) -> String {
+    format!(
+        "JSON.stringify([...document.querySelectorAll({selector:?})]
+            .filter(it => it.checkVisibility()).map(it => it.textContent))
+            === JSON.stringify({})",
+        Value::from(texts)
+    )
+}
+
+/// Returns the lines of the verdict, with which the text of `status` starts.
+fn verdict(tool: &str) -> Vec<String> {
+    let status = output_of(tool, &["status"]);
+    let lines = status.lines().take_while(|line| !line.is_empty());
+    lines.map(str::to_owned).collect()
+}
+
+/// Returns the text of a finding on a page.
+fn problem(finding: &Value) -> String {
+    format!(
+        "{}Fix: {}",
+        text(&finding["text"]),
+        text(&finding["remedy"])
+    )
+}
+
+/// Waits until the arbiter's page shows its only cluster in this state, and agrees with the tool.
+fn compare_arbiter(browser: &mut Browser, access: Access, state: &str) {
+    browser.until_shown("#clusters .state", state);
+    browser.until_current(|| {
+        let status = json_of("qnetd-tool", &["status"]);
+        let mut tests = Vec::new();
+        if let [cluster] = list(&status["clusters"]) {
+            let explanation = json!(output_of("qnetd-tool", &["explain"]));
+            tests.extend([
+                format!("{explanation}.split('\\n').includes(why.textContent)"),
+                format!(
+                    "nodes.rows.length === {}",
+                    list(&cluster["connected"]).len()
+                ),
+                format!(
+                    "!!picture.querySelector('.link.vote') === {}",
+                    cluster["has_vote"]
+                ),
+                format!(
+                    "{} === {}",
+                    shows("#picture", "quorate"),
+                    cluster["quorate"]
+                ),
+            ]);
+        } else {
+            let lost = list(&status["lost_clusters"]).iter();
+            let names: Vec<&str> = lost.map(|cluster| text(&cluster["name"])).collect();
+            tests.push(has_texts("#clusters b", &names));
+        }
+        if access == Access::Administrative {
+            let problems: Vec<String> = list(&status["findings"]).iter().map(problem).collect();
+            let clusters = list(&status["clusters"]).iter();
+            let sentences: Vec<&str> = clusters.map(|one| text(&one["sentence"])).collect();
+            tests.push(has_texts("#verdict p", &sentences));
+            tests.push(has_texts("#summary p", &verdict("qnetd-tool")));
+            tests.push(has_texts(
+                "#problems li",
+                &problems[..problems.len().min(2)],
+            ));
+        }
+        tests.join(" && ")
+    });
+}
+
+/// Waits until the node's page contains `fact`, and agrees with the tool.
+fn compare_node(browser: &mut Browser, access: Access, fact: &str) {
+    browser.until_shown("#state", fact);
+    browser.until_current(|| {
+        let status = json_of("qdevice-tool", &["status"]);
+        let quorum = if status["quorate"] == true {
+            "Quorate"
+        } else {
+            "No quorum"
+        };
+        let mut tests = vec![has_texts("#quorum", &[quorum])];
+        let arbiters = list(&status["arbiters"]);
+        if access == Access::Limited {
+            let is_connected = arbiters[0]["state"] == "connected";
+            tests.push(format!(
+                "{} === {is_connected}",
+                shows("#facts", ", connected")
+            ));
+            return tests.join(" && ");
+        }
+        let state = |node: &Value| {
+            if node["member"] == true {
+                "member"
+            } else {
+                "missing"
+            }
+        };
+        let members: Vec<&str> = list(&status["nodes"]).iter().map(state).collect();
+        let votes: Vec<&str> = arbiters.iter().map(|one| text(&one["vote_text"])).collect();
+        let doctor = json_of("qdevice-tool", &["doctor"]);
+        let of_severity = |severity| {
+            let findings = list(&doctor["findings"]).iter();
+            let found = findings.filter(|finding| finding["severity"] == severity);
+            found.map(problem).collect::<Vec<_>>()
+        };
+        tests.extend([
+            has_texts("#verdict p", &verdict("qdevice-tool")),
+            has_texts("#members td:nth-child(2)", &members),
+            has_texts("#arbiters td:last-child", &votes),
+            has_texts("#findings > .error", &of_severity("error")),
+            has_texts("#findings > .warning", &of_severity("warning")),
+        ]);
+        tests.join(" && ")
+    });
+}
+
+/// Waits until the page shows the latest events of `history` with date and time, newest first.
+fn compare_history(browser: &mut Browser, tool: &str, args: &[&str]) {
+    browser.until_current(|| {
+        let history = json_of(tool, &[&["history"], args].concat());
+        let events: Vec<&Value> = list(&history["events"]).iter().rev().take(20).collect();
+        assert!(events.len() > 1, "{history}");
+        let sentences: Vec<&str> = events
+            .iter()
+            .map(|event| text(&event["sentence"]))
+            .collect();
+        format!(
+            "{} && document.querySelector('#history time').textContent
+                === new Date({}).toLocaleString()",
+            has_texts("#history span", &sentences),
+            events[0]["at_ms"]
+        )
+    });
+}
+
+/// Waits until the arbiter has seen a cluster healthy, because only then does it report its loss.
+fn wait_until_known(cluster: &str) {
+    let path = format!("{ROOT}/cluster/{cluster}");
+    let level = || property(QNETD, &path, "org.corosync.Qnetd1.Cluster", "HealthLevel");
+    wait_for("the health level", || level() == "s \"ok\"");
+}
+
+fn stop_node(testbed: &mut Testbed, id: u32) {
+    testbed.ask(id, "shutdown").unwrap();
+    testbed.end_of(id).unwrap();
+}
+
+/// Takes both pages through a split, a heal, the loss of the cluster and the end of the arbiter.
+fn follow_cluster(access: Access) {
+    let is_limited = access == Access::Limited;
+    let (_bus, mut testbed, _clusters) = arbiter_with(&[]);
+    start_nodes(&mut testbed);
+    let (mut browser, _cockpit) = open("qnetd", "?cluster=loopback");
+    let _root = (!is_limited).then(|| gain_access(&mut browser));
+    let arbiter_page = browser.window.clone();
+    browser.open_window(&url("qdevice", ""));
+    let node_page = browser.window.clone();
+    let mut compare = |state: &str, with_access: &str, without_access: &str| {
+        browser.window = arbiter_page.clone();
+        compare_arbiter(&mut browser, access, state);
+        browser.window = node_page.clone();
+        let fact = if is_limited {
+            without_access
+        } else {
+            with_access
+        };
+        compare_node(&mut browser, access, fact);
+    };
+    compare("2 nodes", "3 of 3 votes", "This node has the vote of 127.");
+    wait_until_known("loopback");
+
+    testbed.split_two().unwrap();
+    set_members(&[1], 1);
+    compare("split", "2 of 3 votes", "node2");
+
+    for id in [1, 2] {
+        testbed.send_event(id, "ring 1/12 sees 1 2").unwrap();
+    }
+    testbed
+        .until_cast(&[1, 2], RingId::new(1, 12), true)
+        .unwrap();
+    set_members(&[1, 2], 1);
+    compare("2 nodes", "3 of 3 votes", "This node has the vote of 127.");
+
+    stop_node(&mut testbed, 2);
+    stop_node(&mut testbed, 1);
+    set_members(&[1, 2], 0);
+    browser.until_shown("#daemon", "not running");
+    if is_limited {
+        browser.until("document.getElementById('state').hidden");
+        browser.until_shown("#history .gap", "as root");
+    } else {
+        compare_node(&mut browser, access, "2 of 3 votes");
+        compare_history(&mut browser, "qdevice-tool", &[]);
+    }
+    browser.window = arbiter_page;
+    compare_arbiter(&mut browser, access, "lost");
+    browser.until_shown("#why", "No node of this cluster is connected");
+    browser.until_shown(
+        "#events",
+        "The last node of cluster loopback has disconnected",
+    );
+    if is_limited {
+        browser.until_shown("#history .gap", "as root");
+        browser.until_shown("#history", "partition 1 gets the vote");
+        return;
+    }
+    compare_history(&mut browser, "qnetd-tool", &["loopback"]);
+    testbed.ask_arbiter("shutdown").unwrap();
+    browser.until_shown("#server", "not running");
+    browser.until_shown("#history li", "This daemon has been told to stop");
+    browser.run("window.isOld = true; location.hash = '#/'; location.reload()");
+    browser.until("!window.isOld");
+    compare_history(&mut browser, "qnetd-tool", &[]);
+}
+
+#[test]
+fn pages_follow_cluster_with_access() {
+    if is_inside("cockpit_status::pages_follow_cluster_with_access") {
+        follow_cluster(Access::Administrative);
+    }
+}
+
+#[test]
+fn pages_follow_cluster_without_access() {
+    if is_inside("cockpit_status::pages_follow_cluster_without_access") {
+        follow_cluster(Access::Limited);
+    }
+}
+
+#[test]
+fn access_adds_missing_facts() {
+    if !is_inside("cockpit_status::access_adds_missing_facts") {
+        return;
+    }
+    let (_bus, mut testbed, _clusters) = arbiter_with(&[]);
+    start_nodes(&mut testbed);
+    let (mut browser, _cockpit) = open("qnetd", "");
+    browser.until_shown("#history .gap", "as root");
+    browser.until_shown("#history", "partition node1, node2 gets the vote");
+    let arbiter_page = browser.window.clone();
+    browser.open_window(&url("qdevice", ""));
+    browser.until_shown("#history .gap", "as root");
+    browser.until_shown("#findings", "as root");
+
+    let _root = gain_access(&mut browser);
+    compare_node(&mut browser, Access::Administrative, "3 of 3 votes");
+    browser.until("document.querySelectorAll('#forecast li').length === 4");
+    compare_history(&mut browser, "qdevice-tool", &[]);
+    browser.window = arbiter_page;
+    compare_arbiter(&mut browser, Access::Administrative, "2 nodes");
+    compare_history(&mut browser, "qnetd-tool", &["loopback"]);
+}
+
+#[test]
+fn node_page_follows_two_failures() {
+    if !is_inside("cockpit_status::node_page_follows_two_failures") {
+        return;
+    }
+    let (_bus, mut testbed, _clusters) = arbiter_with(&[]);
+    start_nodes(&mut testbed);
+    let (mut browser, _cockpit) = open("qdevice", "");
+    browser.until_shown("#why", "This node has the vote of 127.");
+    testbed.kill_arbiter().unwrap();
+    testbed.until_cast(&[1, 2], TOGETHER, false).unwrap();
+    set_members(&[1, 2], 0);
+    compare_node(
+        &mut browser,
+        Access::Limited,
+        "This node is not connected to 127.",
+    );
+    browser.until_shown("#cure", "Fix: start corosync-qnetd");
+    let _root = gain_access(&mut browser);
+    compare_node(&mut browser, Access::Administrative, "2 of 3 votes");
+
+    stop_node(&mut testbed, 2);
+    testbed.send_event(1, "ring 1/8 sees 1").unwrap();
+    set_members(&[1], 0);
+    compare_node(&mut browser, Access::Administrative, "NO QUORUM");
+}
+
+#[test]
+fn banner_and_reason_follow_the_vote() {
+    if !is_inside("cockpit_status::banner_and_reason_follow_the_vote") {
+        return;
+    }
+    let (_bus, _testbed, clusters) = arbiter_with(&[("prod", 4)]);
+    let (mut browser, _cockpit) = open("qnetd", "?cluster=prod");
+    let _root = gain_access(&mut browser);
+    compare_arbiter(&mut browser, Access::Administrative, "4 nodes");
+    let steps: [(&[&[u32]], &str); 3] = [
+        (&[&[1, 2], &[3, 4]], "db1 and db2"),
+        (&[&[1, 3], &[2, 4]], "db1 and db3"),
+        (&[&[1, 2], &[3], &[4]], "db1 and db2"),
+    ];
+    for (partitions, winners) in steps {
+        clusters.split("prod", partitions);
+        browser.until_shown("#why", &format!("The partition of {winners} wins"));
+        browser.until_shown("#problems", winners);
+        compare_arbiter(&mut browser, Access::Administrative, "split");
+    }
+    let reason = "because the other connected partitions (db3 | db4) are too small to get the vote";
+    browser.until_shown("#why", reason);
+    assert!(output_of("qnetd-tool", &["explain"]).contains(reason));
+}
