@@ -87,13 +87,12 @@ impl Timeline {
         });
         match read {
             Err(error) if error.kind() != ErrorKind::NotFound => {
-                let fix = if error.kind() == ErrorKind::PermissionDenied {
-                    ". Fix: run this command as root"
+                let reason = format!("Cannot read {}: {}", file.path().display(), Plain(&error));
+                if error.kind() == ErrorKind::PermissionDenied {
+                    timeline.add_gap(&format!("{reason}. Only root can see the history"));
                 } else {
-                    ""
-                };
-                let (path, error) = (file.path().display(), Plain(&error));
-                timeline.add_gap(&format!("Cannot read {path}: {error}{fix}"));
+                    timeline.add_gap(&reason);
+                }
             }
             Ok(()) | Err(_) => {}
         }

@@ -1,5 +1,7 @@
 //! Addresses in the reports of the server, and those of this machine.
 
+pub use libqdevice::base::phrases::unmapped;
+
 use crate::interface_addresses;
 use libqdevice::base::phrases::with_port;
 use std::collections::BTreeSet;
@@ -15,13 +17,6 @@ pub fn split(endpoint: &str) -> Option<(&str, u16)> {
 pub fn ip(endpoint: &str) -> Option<IpAddr> {
     let address: IpAddr = split(endpoint)?.0.parse().ok()?;
     Some(address.to_canonical())
-}
-
-/// Formats the address of a client. An IPv4 client of an IPv6 socket has an IPv4 address.
-pub fn unmapped(text: &str) -> &str {
-    text.strip_prefix("::ffff:")
-        .filter(|rest| rest.contains('.'))
-        .unwrap_or(text)
 }
 
 /// Formats `host:port` of a report for people.

@@ -18,6 +18,13 @@ pub fn nodes(names: &NodeNames, ids: &[NodeId]) -> String {
     format!("{} and {}", some.join(", "), names.phrase(*last))
 }
 
+/// Formats the address of a client. An IPv4 client of an IPv6 socket has an IPv4 address.
+pub fn unmapped(text: &str) -> &str {
+    text.strip_prefix("::ffff:")
+        .filter(|rest| rest.contains('.'))
+        .unwrap_or(text)
+}
+
 /// Formats `HOST:PORT`, with brackets around an IPv6 address.
 pub fn with_port(host: &str, port: u16) -> String {
     if host.contains(':') {

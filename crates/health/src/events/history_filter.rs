@@ -54,8 +54,8 @@ const PERIOD_MS: u64 = 10 * 60_000;
 /// Maximum number of rejections in one period.
 const MAX_REJECTIONS: usize = 100;
 
-/// Longest cluster name in bytes, which is also the limit of corosync. A client can send much longer
-/// ones.
+/// Longest cluster name in bytes, which is also the limit of corosync. A client can send much
+/// longer ones.
 const MAX_NAME: usize = 255;
 
 #[cfg(test)]

@@ -1,7 +1,7 @@
 //! Descriptions of events as sentences, for hooks that send mail and for `watch`.
 
 use super::{Event, EventKind};
-use libqdevice::base::phrases::with_port;
+use libqdevice::base::phrases::{unmapped, with_port};
 use libqdevice::base::{Vote, VoteReason};
 use libqdevice::report::HealthLevel;
 use std::fmt;
@@ -62,10 +62,11 @@ impl fmt::Display for Event {
                 address,
                 protection,
             } => {
-                let protection = protection.word();
+                let (address, protection) = (unmapped(address), protection.word());
                 write!(f, "{first} has connected from {address} ({protection})")
             }
             EventKind::NodeDisconnected { address } => {
+                let address = unmapped(address);
                 write!(f, "{first} at {address} has disconnected ({reason})")?;
                 if self.text.is_some() {
                     write!(f, ", because {text}")?;
@@ -74,7 +75,8 @@ impl fmt::Display for Event {
             }
             EventKind::NodeEnrolled { host, address } => write!(
                 f,
-                "Node {host} at {address} has joined cluster {cluster} with a token"
+                "Node {host} at {} has joined cluster {cluster} with a token",
+                unmapped(address)
             ),
             EventKind::MembershipReported { ring, membership } => {
                 let nodes = self.names.list(membership);
@@ -90,7 +92,7 @@ impl fmt::Display for Event {
                 "The heuristics result of {node} changed from {old} to {new}"
             ),
             EventKind::ClientRejected { address } => {
-                write!(f, "Client {address}")?;
+                write!(f, "Client {}", unmapped(address))?;
                 if self.cluster.is_some() {
                     write!(f, " of cluster {cluster}")?;
                 }

@@ -248,8 +248,7 @@ impl Restore {
         )?;
         if let (SavedFile::Link(target), false) = (file, path.exists()) {
             self.report.push(format!(
-                "Warning: {} is a link to {}, which this machine does not have. Fix: copy that \
-                 file here",
+                "Warning: {} is a link to {}, which this machine does not have yet.",
                 path.display(),
                 target.display()
             ));
