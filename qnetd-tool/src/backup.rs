@@ -1,4 +1,4 @@
-//! The commands `backup` and `restore`: the keys, certificates and settings of this server in one file.
+//! The commands `backup` and `restore`: the keys and settings of this server in one file.
 
 use crate::installed::{Installed, QNETD};
 use anyhow::{Result, bail};

@@ -21,7 +21,7 @@ impl<T> Parking<T> {
         self.0.len()
     }
 
-    /// Adds connections, and closes those that have waited too long. Returns how many it has closed.
+    /// Adds connections, and closes those that have waited too long. Returns their number.
     pub(crate) fn add(&mut self, connections: impl IntoIterator<Item = T>) -> usize {
         let now = Instant::now();
         self.0.extend(connections.into_iter().map(|one| (now, one)));

@@ -1,5 +1,6 @@
 # shellcheck shell=bash
 # A trial of what the arbiter remembers: its clusters, its history, and all that a restore needs.
+# shellcheck disable=SC2034,SC2154 # The other files of the trials set and read these variables.
 
 rebuilt_arbiter() {
     local commands=0 token hooks=/etc/corosync/qnetd/hooks.d

@@ -1,7 +1,7 @@
 //! Writes the identity of the server to one file.
 //!
 //! The file is a tar archive with the certificate database, the list of revoked certificates and
-//! the certificates of all clusters and nodes, and the [settings](host_files). It contains neither
+//! the certificates of all clusters and nodes, and the settings (`host_files`). It contains neither
 //! the tokens nor saved votes.
 
 use crate::certs::{

@@ -59,7 +59,7 @@ pub fn left_out(dir: &Path) -> Vec<String> {
     HostFiles::read(dir).left_out
 }
 
-/// Returns the database directory of the daemon after [`HostFiles::restore`], if that restores its
+/// Returns the database directory of the daemon after a restore, if that restores its
 /// options.
 pub fn database_of(backup: &Backup) -> Option<PathBuf> {
     let settings: QnetdSettings = HostFiles::of(backup).ok()?.options()?.settings();

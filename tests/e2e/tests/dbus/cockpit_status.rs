@@ -218,7 +218,7 @@ fn follow_cluster(access: Access) {
     browser.until_shown("#daemon", "not running");
     if is_limited {
         browser.until("document.getElementById('state').hidden");
-        browser.until_shown("#history .gap", "as root");
+        browser.until_shown("#history .gap", "Only root");
     } else {
         compare_node(&mut browser, access, "2 of 3 votes");
         compare_history(&mut browser, "qdevice-tool", &[]);
