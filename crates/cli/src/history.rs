@@ -53,6 +53,7 @@ pub fn if_running<T>(reply: Result<T, Failed>) -> Result<Option<T>, Failed> {
 #[derive(Debug, Default)]
 pub struct Timeline {
     events: Vec<Box<RawValue>>,
+    is_unreadable: bool,
 }
 
 /// The fields of an event that the text shows.
@@ -87,6 +88,7 @@ impl Timeline {
         });
         match read {
             Err(error) if error.kind() != ErrorKind::NotFound => {
+                timeline.is_unreadable = true;
                 let reason = format!("Cannot read {}: {}", file.path().display(), Plain(&error));
                 if error.kind() == ErrorKind::PermissionDenied {
                     timeline.add_gap(&format!("{reason}. Only root can see the history"));
@@ -115,6 +117,11 @@ impl Timeline {
     pub fn print(&self, format: Format, report: Option<impl Serialize>) -> Exit {
         let events = &self.events;
         match (format, report) {
+            // In JSON, the daemon's report is still of use.
+            (Format::Text, _) if self.is_unreadable => {
+                print(&self.text());
+                Exit::Refused
+            }
             (Format::Text, _) => print(&self.text()),
             (Format::Json, Some(report)) => print_json(&Report { report, events }),
             (Format::Json, None) => {

@@ -60,7 +60,23 @@ rebuilt_arbiter() {
     step server 'corosync-qnetd-tool token trial'
     step server 'systemctl stop corosync-qnetd'
     check "the history needs no daemon" finds server 'corosync-qnetd-tool history trial' 'node1 of cluster trial'
+    unusable_options
     lan_down
+}
+
+# Restores a backup of another arbiter, whose options would harm this one.
+unusable_options() {
+    local options=/etc/default/corosync-qnetd other=/srv/other/nssdb
+    step server "cp $options own && mkdir /srv/other && corosync-qnetd-certutil --database $other -i"
+    step server "echo 'COROSYNC_QNETD_OPTIONS=\"-S nss_db_dir=$other\"' >$options && corosync-qnetd-tool backup other.tar"
+    step server "echo 'COROSYNC_QNETD_OPTIONS=\"-l 192.0.2.9\"' >$options && corosync-qnetd-tool backup address.tar"
+    step server "cp own $options"
+    check "another database does not replace one in use" finds server \
+        'corosync-qnetd-tool restore /root/give/other.tar --yes 2>&1' 'has signed certificates'
+    step server 'rm -r /etc/corosync/qnetd/nssdb && corosync-qnetd-tool restore address.tar --yes'
+    check "a foreign address is not activated" on server "cmp /root/give/own $options && grep 192.0.2.9 $options.from-backup"
+    step server 'rm -r /etc/corosync/qnetd/nssdb && corosync-qnetd-tool shutdown --yes && corosync-qnetd-tool restore other.tar --yes'
+    check "a new arbiter gets the database that the options name" on server "grep $other $options && corosync-qnetd-tool -s"
 }
 
 has_states() { # NAMES AND STATES

@@ -32,7 +32,9 @@ impl fmt::Display for Event {
             EventKind::VoteChanged { winners, .. } => {
                 write!(f, "{first} {}", vote_text(new))?;
                 // If there is a winner, the reason describes its partition.
-                if let Some(winner) = winners.first() {
+                if winners.contains(&id) {
+                    f.write_str(". Its partition wins")?;
+                } else if let Some(winner) = winners.first() {
                     write!(
                         f,
                         ". The partition with {} wins",

@@ -363,7 +363,7 @@ mod tests {
                 "Partition 1 of cluster K gets the vote (tie-breaker)",
                 "Node 2 of cluster K does not have the vote. The partition with node 1 wins, \
                  because the partitions are tied, and it contains the tie-breaker node",
-                "Node 1 of cluster K has the vote. The partition with node 1 wins, because the \
+                "Node 1 of cluster K has the vote. Its partition wins, because the \
                  partitions are tied, and it contains the tie-breaker node",
             ]
         );

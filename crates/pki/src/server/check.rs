@@ -12,6 +12,7 @@ use crate::shared::check::{
 use crate::shared::env::Env;
 use crate::shared::files;
 use crate::shared::findings::Findings;
+use crate::shared::inventory::Status;
 use crate::shared::inventory::{Entry, from_files, names};
 use crate::shared::listing::renewal;
 use chrono::Utc;
@@ -195,7 +196,7 @@ fn check_clusters(dir: &Path, identity: &Identity, findings: &mut Findings) {
             findings.warning(Code::WeakKey, text, remedy);
         } else if entry.date_warning().is_some() {
             check_cluster_dates(entry, findings);
-        } else {
+        } else if entry.status != Status::Revoked {
             valid += 1;
         }
     }

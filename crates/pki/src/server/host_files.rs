@@ -11,17 +11,19 @@ use crate::server::database_dir::owner_of;
 use crate::server::new_file::path_in_proc;
 use crate::server::saved_file::{self, SavedFile, SavedFiles};
 use crate::shared::files::open_unlinked;
+use crate::shared::inventory::has_clusters;
 use chrono::Utc;
 use libqdevice::server::{QnetdSettings, StoredRegistry};
 use qdevice_system::address::is_own_address;
 use qdevice_system::daemon_options::{DaemonOptions, options_file};
 use qdevice_system::os_error::Plain;
+use qdevice_system::stored_file::with_suffix;
 use qdevice_system::supervisor::Supervisor;
 use rustix::fs::OFlags;
 use rustix::process::geteuid;
 use std::fs::{self, DirBuilder, File, Metadata};
 use std::io::{self, ErrorKind};
-use std::net::IpAddr;
+use std::net::{IpAddr, ToSocketAddrs as _};
 use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _, chown};
 use std::path::{Path, PathBuf};
 
@@ -89,7 +91,7 @@ impl HostFiles {
     }
 
     fn add_hooks(&mut self, path: &Path, group: u32) -> io::Result<()> {
-        if path.symlink_metadata()?.is_file() {
+        if path.metadata()?.is_file() {
             self.add(HOOKS, path, read_hook(path, group));
             return Ok(());
         }
@@ -142,10 +144,16 @@ impl HostFiles {
         })
     }
 
-    /// Returns the options, if this program can restore them.
+    /// Returns the options, if a restore may activate them on this machine.
     fn options(&self) -> Option<DaemonOptions> {
-        let file = self.get(OPTIONS)?;
-        can_write_etc().then(|| DaemonOptions::in_text(file.bytes(), NAME).unwrap_or_default())
+        let options = DaemonOptions::in_text(self.get(OPTIONS)?.bytes(), NAME)?;
+        let settings: QnetdSettings = options.settings();
+        // The checks of a restore protect only the database that it writes.
+        let daemon = Daemon::find();
+        let is_in_use = || has_clusters(&daemon.database).unwrap_or(daemon.database.exists());
+        let abandons_clusters = !daemon.uses(Path::new(&settings.nss_db_dir)) && is_in_use();
+        let is_usable = can_write_etc() && !abandons_clusters && can_listen(&options);
+        (is_usable && !options.is_empty()).then_some(options)
     }
 
     /// Puts the files in their places, if the daemon will then use the database in `dir`. Returns
@@ -172,7 +180,7 @@ impl HostFiles {
         let mut restore = Restore {
             existing,
             daemon: owner_of(dir).ids(),
-            suffix: Utc::now().format("old-%Y%m%d%H%M%S").to_string(),
+            suffix: Utc::now().format("old-%Y%m%d%H%M%S%3f").to_string(),
             report: Vec::new(),
         };
         if let (Some(file), Some(path)) = (self.get(CLUSTERS), registry_file(&settings)) {
@@ -180,30 +188,63 @@ impl HostFiles {
             restored.map_err(|error| CertError::file(path, error))?;
         }
         if can_write_etc() {
-            self.restore_etc(&mut restore, Path::new(&settings.event_hook))?;
+            self.restore_options(&mut restore, options.is_some())?;
+            self.restore_others(&mut restore, Path::new(&settings.event_hook));
         } else if self.files.keys().any(|name| name != Path::new(CLUSTERS)) {
             restore.report.push(NOT_ROOT.to_owned());
         }
-        restore
-            .report
-            .extend(options.as_ref().and_then(foreign_address));
         Ok(restore.report)
     }
 
-    fn restore_etc(&self, restore: &mut Restore, hooks: &Path) -> Result<(), CertError> {
-        let options = options_in_effect();
+    /// Puts the options in their place if they are to be activated, and otherwise beside it.
+    fn restore_options(&self, restore: &mut Restore, is_activated: bool) -> Result<(), CertError> {
+        let Some(file) = self.get(OPTIONS) else {
+            return Ok(());
+        };
+        let path = options_in_effect();
+        let failed = |error| CertError::file(&path, error);
+        if is_activated {
+            return restore
+                .put_for_root("the options", file, &path)
+                .map_err(failed);
+        }
+        let saved = DaemonOptions::in_text(file.bytes(), NAME).unwrap_or_default();
+        if saved.is_empty() || fs::read(&path).is_ok_and(|present| present == file.bytes()) {
+            return Ok(());
+        }
+        let beside = with_suffix(&path, ".from-backup");
+        file.write(&beside, None, (0, restore.daemon.1))
+            .map_err(failed)?;
+        let reason = if can_listen(&saved) {
+            "this arbiter is already in use"
+        } else {
+            "their -l names an address that this machine does not have"
+        };
+        restore.report.push(format!(
+            "Warning: the options in the backup were not activated, because {reason}. Copy those \
+             that you need from {} to {}, and restart the arbiter.",
+            beside.display(),
+            path.display()
+        ));
+        Ok(())
+    }
+
+    /// Restores the hooks and the mail settings. No vote needs them, so a failure is a warning.
+    fn restore_others(&self, restore: &mut Restore, hooks: &Path) {
         for (name, file) in &self.files {
             let (what, path) = match (name.to_str(), name.parent(), name.file_name()) {
-                (Some(OPTIONS), ..) => ("the options", options.clone()),
                 (Some(MAIL), ..) => ("the mail settings", MAIL_FILE.into()),
                 (Some(HOOKS), ..) => (HOOK, hooks.to_owned()),
                 (_, Some(dir), Some(name)) if dir == Path::new(HOOKS) => (HOOK, hooks.join(name)),
                 _ => continue,
             };
-            let restored = restore.put_for_root(what, file, &path);
-            restored.map_err(|error| CertError::file(path, error))?;
+            if let Err(error) = restore.put_for_root(what, file, &path) {
+                let (path, error) = (path.display(), Plain(&error));
+                restore
+                    .report
+                    .push(format!("Warning: cannot restore {path}: {error}"));
+            }
         }
-        Ok(())
     }
 }
 
@@ -310,18 +351,14 @@ fn registry_file(settings: &QnetdSettings) -> Option<PathBuf> {
     (!settings.state_file.is_empty()).then_some(path)
 }
 
-/// Warns if the options make the daemon listen on an address of the original machine.
-fn foreign_address(options: &DaemonOptions) -> Option<String> {
-    let address = options.value('l')?.to_string_lossy();
+/// Whether the daemon could listen here. Its `-l` may name an address of the original machine.
+fn can_listen(options: &DaemonOptions) -> bool {
+    let Some(host) = options.value('l') else {
+        return true;
+    };
+    let found = (&*host.to_string_lossy(), 0).to_socket_addrs();
     let is_usable = |ip: IpAddr| ip.is_unspecified() || is_own_address(ip);
-    if address.parse().is_ok_and(is_usable) {
-        return None;
-    }
-    Some(format!(
-        "Warning: the restored options contain -l {address}. Unless that is an address of this \
-         machine, change it in {} and restart the arbiter.",
-        options_in_effect().display()
-    ))
+    found.is_ok_and(|mut addresses| addresses.any(|address| is_usable(address.ip())))
 }
 
 /// Reads a file in a directory that only root can change.

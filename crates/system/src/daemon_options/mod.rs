@@ -101,6 +101,10 @@ impl DaemonOptions {
         (!shown.is_empty()).then(|| shown.join(" ").trim_end().escape_debug().to_string())
     }
 
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
     /// Returns the value of the last option with this letter.
     pub fn value(&self, letter: char) -> Option<&OsStr> {
         let mut options = self.0.iter().rev();
