@@ -6,6 +6,7 @@ use crate::certs::{
 use crate::server::archive::{self, Backup, Files};
 use crate::server::backup::{Stopped, check_usable};
 use crate::server::ca::existing_authority;
+use crate::server::daemon::Daemon;
 use crate::server::database_dir::{self, is_ours, owner_of, server_dir};
 use crate::server::host_files::{Existing, HostFiles};
 use crate::server::joined::{JoinedDir, linked, make_for};
@@ -58,8 +59,8 @@ pub fn restore(dir: &Path, backup: &Backup) -> Result<(Restored, Vec<String>), F
         unpack(backup.files(), &new, dir, owner_of(dir))?;
         let present = compare_identity(&new, dir)?;
         let existing = match present {
-            Present::Same => Existing::Keep,
-            Present::Replaceable => Existing::Replace,
+            Present::Same if Daemon::find().uses(dir) => Existing::Keep,
+            Present::Same | Present::Replaceable => Existing::Replace,
         };
         Ok((present, settings.restore(dir, existing)?))
     };
