@@ -110,7 +110,7 @@ fn second_pulled_cable_announces_no_quorum() {
 }
 
 #[test]
-fn last_node_announces_no_quorum_as_it_withdraws_vote() {
+fn withdrawing_node_announces_no_recovery() {
     let crashes = (0..5).map(|round| (200_000 + round * 70_000, 30_000, FaultKind::CrashServer));
     check_faults(
         [(150_000, 500_000, FaultKind::Crash(1))]
