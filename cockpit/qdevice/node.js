@@ -47,7 +47,11 @@ const readStatus = queued(async () => {
     status = await report(TOOL, "status");
     showState();
     const { sentences, findings, nodes, arbiters } = status;
-    const state = JSON.stringify([sentences, findings, nodes, arbiters]);
+    // Every attempt to connect changes the state of an arbiter and the wording of its failure.
+    const links = (/** @type {any[]} */ (arbiters ?? [])).map(({ state, vote_text }) =>
+        [state === "connected", vote_text]);
+    const codes = (/** @type {Finding[]} */ (findings ?? [])).map(({ code }) => code);
+    const state = JSON.stringify([sentences, codes, nodes, links]);
     if (state === examined) return;
     examined = state;
     startExamination();

@@ -61,6 +61,9 @@ function selected() {
     return matchMedia("(max-width: 50rem)").matches ? undefined : fleet[0];
 }
 
+/** A cluster that has just left is reported as lost a moment later. */
+let hasHadClusters = false;
+
 const update = batched(() => {
     if (manager === undefined) return;
     /** @type {Map<string, any[]>} */
@@ -72,6 +75,7 @@ const update = batched(() => {
     const lostNames = manager?.LostClusters ?? [];
     fleet = [...connected, ...lostNames.filter(name => !members.has(name)).map(lost)]
             .sort((a, b) => a.rank - b.rank || order.compare(a.name, b.name));
+    hasHadClusters ||= fleet.length > 0;
     const size = `${count(fleet.length, "cluster")}, ${count(nodes.size, "node")}`;
     $("server").textContent = manager
         ? `${size} · listening on ${endpoint(manager.Listen)} · version ${manager.Version}`
@@ -150,7 +154,7 @@ function showFleet() {
     }).filter(({ name, state }) => `${name} ${state}`.toLowerCase().includes(wanted));
     $("empty").hidden = rows.length > 0 || !fleet.length;
     $("filter").hidden = !fleet.length;
-    $("first").hidden = fleet.length > 0;
+    $("first").hidden = hasHadClusters;
     redraw($("clusters"), rows, ({ name, partitions, rank, state, isCurrent }) => {
         const groups = partitions.map(({ members, fate }) => h("span", { className: `group ${fate}` },
             ...members.map(({ connected }) => h("i", { className: connected ? "" : "apart" }))));

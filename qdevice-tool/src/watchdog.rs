@@ -75,7 +75,9 @@ pub(crate) fn shortfall(
         ]),
         Ok(Watchdog { disk: None, .. }) | Err(_) => by_hand(format!(
             "set stonith-watchdog-timeout to {twice}, and fencing-watchdog-timeout if the cluster has that property. Then set \
-             SBD_WATCHDOG_TIMEOUT={needed} in {} on every node",
+             SBD_WATCHDOG_TIMEOUT={needed} in {} on every node, and SBD_DELAY_START=yes, so that a node \
+             which reboots is not declared fenced after its return. That delays the start by {twice} s, which \
+             must be less than TimeoutStartSec of sbd.service (90 s by default)",
             sbd.file.display(),
         ))
         .then([Step::StopCluster, Step::StartCluster]),

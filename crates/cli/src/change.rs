@@ -2,7 +2,7 @@
 //! of what it did.
 //!
 //! ```no_run
-//! # use tool_common::{change::{self, ChangeOptions}, cli::Context, tool::Exit};
+//! # use qdevice_cli::{change::{self, ChangeOptions}, cli::Context, tool::Exit};
 //! fn run(context: &Context, options: ChangeOptions) -> Exit {
 //!     change::run(context, "remove", options, |change| {
 //!         change.confirm("Without the arbiter, the loss of one node stops this cluster.")?;

@@ -231,7 +231,7 @@ fn follow_cluster(access: Access) {
         "The last node of cluster loopback has disconnected",
     );
     if is_limited {
-        browser.until_shown("#history .gap", "as root");
+        browser.until_shown("#history .gap", "Only root");
         browser.until_shown("#history", "partition 1 gets the vote");
         return;
     }
@@ -266,11 +266,11 @@ fn access_adds_missing_facts() {
     let (_bus, mut testbed, _clusters) = arbiter_with(&[]);
     start_nodes(&mut testbed);
     let (mut browser, _cockpit) = open("qnetd", "");
-    browser.until_shown("#history .gap", "as root");
+    browser.until_shown("#history .gap", "Only root");
     browser.until_shown("#history", "partition node1, node2 gets the vote");
     let arbiter_page = browser.window.clone();
     browser.open_window(&url("qdevice", ""));
-    browser.until_shown("#history .gap", "as root");
+    browser.until_shown("#history .gap", "Only root");
     browser.until_shown("#findings", "as root");
 
     let _root = gain_access(&mut browser);

@@ -70,6 +70,13 @@ impl Outages {
         }
     }
 
+    /// Continues a problem that has outlasted the one that covered it.
+    pub(super) fn reopen(&mut self, problem: &Problem) {
+        if let Some(outage) = self.0.iter_mut().find(|one| one.problem == *problem) {
+            outage.ended_at = None;
+        }
+    }
+
     /// Forgets the ended problems, except those that a later mail has to describe.
     pub(super) fn forget_ended(&mut self, is_needed: impl Fn(&Problem) -> bool) {
         self.0

@@ -6,6 +6,7 @@ use crate::Problem;
 use crate::events::Alarm;
 use crate::events::health::{Course, Tracker};
 use libqdevice::base::{Millis, Time};
+use libqdevice::report::HealthLevel;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::mem::take;
@@ -118,6 +119,8 @@ impl Topic {
             if self.outages.get(entry.problem()).is_none() {
                 let at = clock.saturating_sub(now.since(entry.changed_at()));
                 self.outages.record(entry.problem(), entry.course(now), at);
+            } else if entry.course(now) == Course::Lasting && tracker.level() != HealthLevel::Gone {
+                self.outages.reopen(entry.problem());
             }
         }
         self.outages

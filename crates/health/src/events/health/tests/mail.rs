@@ -312,6 +312,19 @@ fn each_problem_has_its_own_start() {
 }
 
 #[test]
+fn dead_node_outlasts_the_loss_of_its_cluster() {
+    let mut world = World::healthy();
+    world.is_off[N2] = true;
+    world.run(60);
+    world.flap(&[N1], 120, 120);
+    let last = times(&world, ARBITER).pop().unwrap();
+    assert!(
+        last.ends_with("ago).") && !last.contains("lasted"),
+        "{last}"
+    );
+}
+
+#[test]
 fn all_clear_gives_the_length_despite_a_restart() {
     let mut world = World::healthy();
     world.flap(&[N2], 300, 0);
