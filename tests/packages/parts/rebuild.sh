@@ -75,7 +75,7 @@ unusable_options() {
         'corosync-qnetd-tool restore /root/give/other.tar --yes 2>&1' 'has signed certificates'
     step server 'rm -r /etc/corosync/qnetd/nssdb && corosync-qnetd-tool restore address.tar --yes'
     check "a foreign address is not activated" on server "cmp /root/give/own $options && grep 192.0.2.9 $options.from-backup"
-    step server 'rm -r /etc/corosync/qnetd/nssdb && corosync-qnetd-tool shutdown --yes && corosync-qnetd-tool restore other.tar --yes'
+    step server 'rm -r /srv/other /etc/corosync/qnetd/nssdb && corosync-qnetd-tool shutdown --yes && corosync-qnetd-tool restore other.tar --yes'
     check "a new arbiter gets the database that the options name" on server "grep $other $options && corosync-qnetd-tool -s"
 }
 

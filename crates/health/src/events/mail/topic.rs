@@ -119,7 +119,9 @@ impl Topic {
             if self.outages.get(entry.problem()).is_none() {
                 let at = clock.saturating_sub(now.since(entry.changed_at()));
                 self.outages.record(entry.problem(), entry.course(now), at);
-            } else if entry.course(now) == Course::Lasting && tracker.level() != HealthLevel::Gone {
+            } else if entry.course(now) == Course::Lasting
+                && tracker.current_level(now) != HealthLevel::Gone
+            {
                 self.outages.reopen(entry.problem());
             }
         }
