@@ -1,6 +1,8 @@
 //! Tests the `watch` command.
 
 use super::{ALL, json, our_testbed};
+use libqdevice::base::Millis;
+use qdevice_system::clock;
 use serde_json::Value;
 use std::io::{BufRead, BufReader, Read};
 use std::path::Path;
@@ -98,5 +100,10 @@ fn watch_prints_health_of_partition() {
         let line = watch.until(&["health-changed"]);
         assert!(line.contains(expected), "{line}");
     }
-    assert!(testbed.logs().contains("Cluster loopback is degraded: "));
+    // A thread of the daemon writes the log, so the event can overtake its line.
+    let is_logged = (0..300).any(|_| {
+        testbed.follow(clock::now().after(Millis(100))).unwrap();
+        testbed.logs().contains("Cluster loopback is degraded: ")
+    });
+    assert!(is_logged);
 }
