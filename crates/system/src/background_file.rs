@@ -12,7 +12,7 @@ use libqdevice::base::StoredFault;
 use serde::Serialize;
 use std::io::{self, Write as _};
 use std::mem::replace;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError, mpsc};
 use std::thread;
 use std::time::Duration;
@@ -63,10 +63,9 @@ impl<T: Serialize + Send + 'static> BackgroundFile<T> {
         purpose: Purpose,
         parse: fn(&[u8]) -> Result<T, StoredFault>,
     ) -> (Self, Option<T>) {
-        if state_file.is_empty() {
+        let Some(path) = stored_file::beside(state_file, purpose.extension) else {
             return (Self(None), None);
-        }
-        let path = Path::new(state_file).with_extension(purpose.extension);
+        };
         let (sender, result) = mpsc::channel();
         let own = path.clone();
         // A thread that cannot start closes the channel.

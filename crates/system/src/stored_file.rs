@@ -99,6 +99,12 @@ pub fn remove(path: &Path) -> io::Result<()> {
     durable::sync_name(path)
 }
 
+/// Returns the file with this extension that belongs to a daemon's state file. `None` if the name
+/// of the state file is empty, which disables all of them.
+pub fn beside(state_file: &str, extension: &str) -> Option<PathBuf> {
+    (!state_file.is_empty()).then(|| Path::new(state_file).with_extension(extension))
+}
+
 /// Returns the path with this text appended to it.
 pub fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
     let mut name = OsString::from(path);

@@ -16,8 +16,9 @@ use chrono::Utc;
 use libqdevice::server::{QnetdSettings, StoredRegistry};
 use qdevice_system::address::is_own_address;
 use qdevice_system::daemon_options::{DaemonOptions, options_file};
+use qdevice_system::notify::hooks::is_trusted;
 use qdevice_system::os_error::Plain;
-use qdevice_system::stored_file::with_suffix;
+use qdevice_system::stored_file::{self, with_suffix};
 use qdevice_system::supervisor::Supervisor;
 use rustix::fs::OFlags;
 use rustix::process::geteuid;
@@ -61,8 +62,7 @@ pub fn left_out(dir: &Path) -> Vec<String> {
     HostFiles::read(dir).left_out
 }
 
-/// Returns the database directory of the daemon after a restore, if that restores its
-/// options.
+/// Returns the database directory of the daemon after a restore, if that restores its options.
 pub fn database_of(backup: &Backup) -> Option<PathBuf> {
     let settings: QnetdSettings = HostFiles::of(backup).ok()?.options()?.settings();
     Some(settings.nss_db_dir.into())
@@ -347,8 +347,7 @@ fn can_write_etc() -> bool {
 }
 
 fn registry_file(settings: &QnetdSettings) -> Option<PathBuf> {
-    let path = Path::new(&settings.state_file).with_extension(StoredRegistry::EXTENSION);
-    (!settings.state_file.is_empty()).then_some(path)
+    stored_file::beside(&settings.state_file, StoredRegistry::EXTENSION)
 }
 
 /// Whether the daemon could listen here. Its `-l` may name an address of the original machine.
@@ -390,7 +389,7 @@ fn open_trusted(dir: &Path) -> io::Result<File> {
 }
 
 fn check_trusted(found: &Metadata) -> io::Result<()> {
-    if found.uid() == 0 && (found.is_symlink() || found.mode() & 0o022 == 0) {
+    if is_trusted(found, 0) || found.is_symlink() && found.uid() == 0 {
         return Ok(());
     }
     let reason = "hooks and their directory must be owned by root and writable only by root";

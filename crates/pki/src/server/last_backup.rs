@@ -57,9 +57,8 @@ fn revoked(list: &DenyList) -> impl Iterator<Item = String> {
 
 fn file_for(dir: &Path) -> Option<PathBuf> {
     let daemon = Daemon::find();
-    let state_file = &daemon.settings.state_file;
-    let path = Path::new(state_file).with_extension("backup");
-    (daemon.uses(dir) && !state_file.is_empty()).then_some(path)
+    let path = stored_file::beside(&daemon.settings.state_file, "backup")?;
+    daemon.uses(dir).then_some(path)
 }
 
 const VERSION: u64 = 1;

@@ -28,8 +28,8 @@ impl HistoryFile {
             Source::Qnetd => 64 << 20,
             Source::Qdevice => 4 << 20,
         };
-        let path = Path::new(state_file).with_extension("history");
-        (!state_file.is_empty()).then_some(Self { path, limit })
+        let path = stored_file::beside(state_file, "history")?;
+        Some(Self { path, limit })
     }
 
     pub fn path(&self) -> &Path {

@@ -147,7 +147,8 @@ fn look(path: &Path, owner: u32) -> Result<Option<Kind>, Refusal> {
     ))
 }
 
-fn is_trusted(metadata: &Metadata, owner: u32) -> bool {
+/// Whether only `owner` can change a hook or its directory.
+pub fn is_trusted(metadata: &Metadata, owner: u32) -> bool {
     metadata.uid() == owner && metadata.mode() & 0o022 == 0
 }
 

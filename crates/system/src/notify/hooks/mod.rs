@@ -16,7 +16,7 @@ use crate::clock;
 use crate::ipc::Reply;
 use crate::ipc_server::{Question, Then};
 use crate::log::{counted, tell, tell_of};
-pub use find::{Found, Refusal};
+pub use find::{Found, Refusal, is_trusted};
 use libqdevice::base::Level;
 use libqdevice::report::HooksReport;
 use nix::unistd::{User, geteuid};
