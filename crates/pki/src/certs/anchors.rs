@@ -110,7 +110,7 @@ impl Anchors {
     }
 
     /// Adds the revocation lists of the database.
-    pub(super) fn with_crls(self, crls: Crls) -> Self {
+    pub(crate) fn with_crls(self, crls: Crls) -> Self {
         Self { crls, ..self }
     }
 

@@ -186,11 +186,9 @@ impl From<X509VerifyResult> for Why {
         const HAS_EXPIRED: c_int = 10;
         const SELF_SIGNED: c_int = 18;
         const NO_LEAF_SIGNATURE: c_int = 21;
-        const REVOKED: c_int = 23;
         match result.as_raw() {
             NOT_YET_VALID => Self::Early,
             HAS_EXPIRED => Self::Expired,
-            REVOKED => Self::Revoked,
             INVALID_CA => Self::NoAuthority,
             BAD_SIGNATURE | SELF_SIGNED..=NO_LEAF_SIGNATURE => Self::Unknown,
             _ => Self::Other(result.error_string()),

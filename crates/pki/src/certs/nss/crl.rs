@@ -18,6 +18,11 @@ use std::sync::Arc;
 pub struct Crls(Vec<Arc<X509Crl>>);
 
 impl Crls {
+    #[cfg(test)]
+    pub(crate) fn of(list: X509Crl) -> Self {
+        Self(vec![Arc::new(list)])
+    }
+
     /// Whether a list has the issuer and the serial number of the certificate, with a date that is
     /// not in the future.
     #[must_use]
