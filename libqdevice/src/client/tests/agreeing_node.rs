@@ -24,6 +24,9 @@ pub(super) struct Node {
     pub(super) server_run: u64,
     /// Id that the server sends with its reply to INIT, and with its votes.
     pub(super) server_id: Option<u64>,
+    /// Id of the CA with which the server offers TLS.
+    pub(super) certified_id: Option<u64>,
+    pub(super) has_remembered_tls: bool,
     /// Texts for the other node, with the indexes of the servers.
     pub(super) texts: Vec<(usize, Announcement)>,
     pub(super) votes: Vec<bool>,
@@ -55,6 +58,8 @@ impl Node {
             is_disk_full: false,
             server_run: 9,
             server_id: None,
+            certified_id: None,
+            has_remembered_tls: false,
             texts: Vec::new(),
             votes: Vec::new(),
             remembered: Vec::new(),
@@ -97,6 +102,7 @@ impl Node {
                     self.texts.push((server, text));
                 }
                 Action::RememberServer(id) => self.remembered.push((server, id)),
+                Action::RememberTls => self.has_remembered_tls = true,
                 Action::ReadDevices => is_reading = true,
                 Action::Cast { vote, .. } => self.votes.push(vote),
                 Action::Send(message) => {
@@ -115,7 +121,6 @@ impl Node {
                 | Action::Disconnect
                 | Action::RunHeuristics { .. }
                 | Action::LeaveVote(_)
-                | Action::RememberTls
                 | Action::ForgetServers
                 | Action::EndJoining
                 | Action::Ready
@@ -147,9 +152,7 @@ impl Node {
 
     /// Connects until the INIT reply, which has this error code.
     pub(super) fn start_handshake(&mut self, server: usize, error: u16) {
-        self.wait(1_000);
-        self.link(server, Link::Up);
-        self.receive(server, preinit_reply(self.seq, TlsSupport::Unsupported));
+        self.greet(server, self.certified_id);
         let mut accepted = init_reply(self.seq);
         let options = accepted.supported_options.as_mut().unwrap();
         options.push(OptType::Lease.number());
@@ -166,6 +169,12 @@ impl Node {
 
     /// Connects to a C server. With a `certified_id`, it has a certificate of that CA.
     pub(super) fn connect_to_c(&mut self, server: usize, certified_id: Option<u64>) {
+        self.greet(server, certified_id);
+        self.receive(server, Message::InitReply(init_reply(self.seq)));
+    }
+
+    /// Connects until the node has sent INIT.
+    fn greet(&mut self, server: usize, certified_id: Option<u64>) {
         self.wait(1_000);
         self.link(server, Link::Up);
         if let Some(id) = certified_id {
@@ -176,7 +185,6 @@ impl Node {
         } else {
             self.receive(server, preinit_reply(self.seq, TlsSupport::Unsupported));
         }
-        self.receive(server, Message::InitReply(init_reply(self.seq)));
     }
 
     pub(super) fn wait(&mut self, millis: u64) {

@@ -71,6 +71,19 @@ fn server_without_identity_is_not_the_agreed_one() {
 }
 
 #[test]
+fn tls_is_remembered_only_for_the_agreed_server() {
+    for (certified_id, is_remembered) in [(5, true), (6, false)] {
+        let mut node = with_tls();
+        node.connect(0, 5);
+        node.link(0, Link::Down(LinkFault::Closed));
+        node.certified_id = Some(certified_id);
+        node.wait(10_000);
+        node.start_handshake(0, 0);
+        assert_eq!(node.has_remembered_tls, is_remembered, "{certified_id}");
+    }
+}
+
+#[test]
 fn c_server_counts_only_with_the_agreed_ca() {
     for (certified_id, counts) in [(Some(5), true), (Some(6), false), (None, false)] {
         let mut node = with_tls();

@@ -12,7 +12,7 @@ mod relay;
 mod reported_facts;
 mod requests;
 mod returning_node;
-mod tls_settings;
+mod tls_options;
 mod vote_expiry;
 mod without_token;
 

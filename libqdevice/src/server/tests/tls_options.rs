@@ -118,3 +118,14 @@ fn turning_tls_off_keeps_identity() {
     let mut off = start(TlsSupport::Unsupported, Some(&on));
     assert_eq!(connect(&mut off, 1), (Some(5), vec![5]));
 }
+
+#[test]
+fn cluster_is_complete_once_all_nodes_are_connected() {
+    let mut bench = start(TlsSupport::Supported, None);
+    let name = "K".into();
+    assert_eq!(bench.server.is_complete(&name), None);
+    connect(&mut bench, 1);
+    assert_eq!(bench.server.is_complete(&name), Some(false));
+    connect(&mut bench, 2);
+    assert_eq!(bench.server.is_complete(&name), Some(true));
+}
