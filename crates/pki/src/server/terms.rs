@@ -21,9 +21,9 @@ pub(crate) fn of(cluster: &str) -> Terms {
             tie_breaker: report.tie_breaker,
         }),
         connected: nodes.clone().map(|node| node.id).collect(),
-        without_tls: nodes
+        with_tls: nodes
             .clone()
-            .any(|node| node.protection == Protection::Plain),
+            .any(|node| node.protection != Protection::Plain),
         node_lists: nodes
             .filter(|node| !node.configured.is_empty())
             .map(|node| node.configured.iter().map(|one| one.id).collect())

@@ -45,8 +45,8 @@ pub struct Terms {
     pub rules: Option<Rules>,
     /// Nodes that are connected under the name of the cluster.
     pub connected: Vec<NodeId>,
-    /// Whether they are connected without TLS.
-    pub without_tls: bool,
+    /// Whether they are connected with TLS.
+    pub with_tls: bool,
     /// The lists of configured nodes that they have reported.
     pub node_lists: BTreeSet<BTreeSet<NodeId>>,
     /// Whether the server runs on a node of the cluster.

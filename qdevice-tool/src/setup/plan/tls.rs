@@ -36,7 +36,8 @@ fn is_off_in(node: Node<'_>, text: &CorosyncConf) -> bool {
 /// `tls: on` stays, because such a node uses its certificate and never falls back. A new node
 /// keeps `tls: off` if the other nodes work without TLS, because it would take their vote.
 pub(super) fn require_tls(node: Node<'_>, terms: &Terms) -> Option<Edit> {
-    if terms.without_tls && !node.has_used_device() {
+    let are_peers_plain = !terms.connected.is_empty() && !terms.with_tls;
+    if are_peers_plain && !node.has_used_device() {
         return None;
     }
     let is_off = is_off_in(node, &node.conf.text) || is_off_in(node, &node.conf.local);

@@ -138,7 +138,6 @@ fn new_node_keeps_tls_off_like_its_peers() {
     site.daemon.has_voted = false;
     let mut join = with_token();
     join.terms.connected = vec![NodeId(2)];
-    join.terms.without_tls = true;
     let wish = Wish::Join(join);
     let plan = plan(&site, &wish, &world.answers(0, &site, &wish)).unwrap();
     assert!(
@@ -185,4 +184,16 @@ fn refuses_to_lose_an_arbiter() {
     answers.lost_at_restart.insert("a".to_owned(), fault);
     let refusal = plan(&site, &wish, &answers).unwrap_err().to_string();
     assert!(refusal.contains("could not use a,"), "{refusal}");
+}
+
+#[test]
+fn new_node_follows_peers_that_use_tls() {
+    let world = with_tls("off");
+    let mut site = world.site(0);
+    site.daemon.has_voted = false;
+    let mut join = with_token();
+    join.terms.connected = vec![NodeId(2)];
+    join.terms.with_tls = true;
+    let steps = steps_at(&world, &site, join).unwrap();
+    assert!(format!("{steps:?}").contains(TLS), "{steps:?}");
 }
