@@ -231,6 +231,16 @@ impl StoredRegistry {
         self.clusters.iter().map(StoredEntry::cluster).collect()
     }
 
+    /// Drops the requirements of TLS. An outdated one would refuse the real cluster until `forget`,
+    /// and the nodes report their setting again as soon as they connect.
+    #[must_use]
+    pub fn for_backup(mut self) -> Self {
+        for stored in &mut self.clusters {
+            stored.entry.requires_tls = false;
+        }
+        self
+    }
+
     /// Parses the contents of the file.
     pub fn from_text(text: &[u8]) -> Result<Self, StoredFault> {
         parse_stored(text, &[VERSION])

@@ -13,7 +13,7 @@ use crate::server::saved_file::{self, SavedFile, SavedFiles};
 use crate::shared::files::open_unlinked;
 use crate::shared::inventory::has_clusters;
 use chrono::Utc;
-use libqdevice::server::{QnetdSettings, StoredRegistry};
+use libqdevice::server::{Memory, QnetdSettings, StoredRegistry};
 use qdevice_system::address::is_own_address;
 use qdevice_system::daemon_options::{DaemonOptions, options_file};
 use qdevice_system::notify::hooks::is_trusted;
@@ -148,11 +148,7 @@ impl HostFiles {
     fn options(&self) -> Option<DaemonOptions> {
         let options = DaemonOptions::in_text(self.get(OPTIONS)?.bytes(), NAME)?;
         let settings: QnetdSettings = options.settings();
-        // The checks of a restore protect only the database that it writes.
-        let daemon = Daemon::find();
-        let is_in_use = || has_clusters(&daemon.database).unwrap_or(daemon.database.exists());
-        let abandons_clusters = !daemon.uses(Path::new(&settings.nss_db_dir)) && is_in_use();
-        let is_usable = can_write_etc() && !abandons_clusters && can_listen(&options);
+        let is_usable = can_write_etc() && is_new_arbiter(&settings) && can_listen(&options);
         (is_usable && !options.is_empty()).then_some(options)
     }
 
@@ -216,7 +212,7 @@ impl HostFiles {
         file.write(&beside, None, (0, restore.daemon.1))
             .map_err(failed)?;
         let reason = if can_listen(&saved) {
-            "this arbiter is already in use"
+            "this arbiter has its own options or is already in use"
         } else {
             "their -l names an address that this machine does not have"
         };
@@ -342,6 +338,19 @@ fn options_in_effect() -> PathBuf {
     options_file(NAME).into()
 }
 
+/// Whether the daemon has no options or clusters that it could lose by getting these settings.
+fn is_new_arbiter(settings: &QnetdSettings) -> bool {
+    let text = fs::read(options_in_effect()).unwrap_or_default();
+    let has_options = DaemonOptions::in_text(&text, NAME).is_some_and(|own| !own.is_empty());
+    let daemon = Daemon::find();
+    let state = fs::read(&daemon.settings.state_file).unwrap_or_default();
+    let has_served = Memory::from_text(&state).is_ok_and(|memory| memory.has_clusters());
+    // The checks of a restore protect only the database that it writes.
+    let abandons_clusters = !daemon.uses(Path::new(&settings.nss_db_dir))
+        && has_clusters(&daemon.database).unwrap_or(daemon.database.exists());
+    !(has_options || has_served || abandons_clusters)
+}
+
 fn can_write_etc() -> bool {
     geteuid().is_root() && Supervisor::find() != Supervisor::Container
 }
@@ -367,8 +376,11 @@ fn read_through_link(path: &Path, group: u32) -> io::Result<SavedFile> {
 
 /// Reads the registry. The daemon's user could have put anything else in its place.
 fn read_registry(path: &Path, group: u32) -> io::Result<SavedFile> {
-    let (file, _) = SavedFile::read(path, group)?;
-    StoredRegistry::from_text(file.bytes()).map_err(io::Error::other)?;
+    let (mut file, _) = SavedFile::read(path, group)?;
+    let registry = StoredRegistry::from_text(file.bytes()).map_err(io::Error::other)?;
+    if let SavedFile::Regular { bytes, .. } = &mut file {
+        *bytes = serde_json::to_vec(&registry.for_backup())?;
+    }
     Ok(file)
 }
 

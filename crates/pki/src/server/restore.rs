@@ -80,6 +80,10 @@ pub fn restore(dir: &Path, backup: &Backup) -> Result<(Restored, Vec<String>), F
 /// Takes the news of the unpacked backup in `new`, and removes it.
 fn keep_identity(new: &Path, locked: &LockedDir) -> Result<Merged, Failure> {
     let merged = merge(new, locked);
+    let backup = LastBackup::of(new);
+    if backup == LastBackup::of(locked.dir()) {
+        backup.store(locked.dir());
+    }
     discard(new)?;
     // Another machine may have given votes under this identity. The server ignores state that is
     // older than its database.

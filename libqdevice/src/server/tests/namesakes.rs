@@ -189,6 +189,17 @@ fn required_tls_holds_while_nodes_are_away() {
 }
 
 #[test]
+fn backup_keeps_addresses_but_not_required_tls() {
+    let mut bench = server();
+    assert_eq!(REQUIRED.connect(&mut bench, 1, 1), Admitted);
+    let mut restored = server();
+    let backup = bench.server.registry().for_backup();
+    restored.server.restore_registry(backup);
+    assert_ne!(CLONE.connect(&mut restored, 1, 1), Admitted);
+    assert_eq!(OFF.connect(&mut restored, 2, 1), Admitted);
+}
+
+#[test]
 fn certificate_alone_does_not_require_tls() {
     for real in [ON, C_ON] {
         let mut bench = server();
