@@ -21,7 +21,7 @@ pub(crate) struct Input {
 }
 
 impl Input {
-    /// Returns `None` for the events that a second copy of this hook gets.
+    /// Returns `None` for single events, which a wrapper or a second copy of this hook gets.
     pub(crate) fn from_environment() -> Option<Self> {
         let variable = |name: &str| env::var(format!("COROSYNC_EVENT{name}")).unwrap_or_default();
         let (is_test, subject) = match variable("").as_str() {

@@ -18,9 +18,14 @@ use host::Host;
 use settings::Settings;
 use std::process::ExitCode;
 
+const SINGLE_EVENT: &str = "Sent no email, because the mail hook was run with a single event. Only \
+    the first hook with the line \"# corosync-hook: mail\" gets emails. Add that line to your \
+    wrapper, or remove the other hooks that have it.";
+
 fn main() -> ExitCode {
     let Some(input) = Input::from_environment() else {
-        return ExitCode::SUCCESS;
+        Host::this().log(SINGLE_EVENT);
+        return ExitCode::FAILURE;
     };
     let outcome = run(&Host::this(), &input);
     // test-hooks shows the standard output.

@@ -69,8 +69,9 @@ fn address_in(value: &str) -> Option<&str> {
 /// Parses an address. The name of a local user gets `domain`.
 pub(crate) fn with_domain(address: &str, domain: &str) -> Result<Address, String> {
     let (user, domain) = address.rsplit_once('@').unwrap_or((address, domain));
-    // Some host names have an underscore, which the domain of an address must not have.
-    Address::new(user, domain.replace('_', "-")).map_err(|error| {
+    // Some host names have an underscore or a final dot, which the domain of an address must not
+    // have.
+    Address::new(user, domain.trim_end_matches('.').replace('_', "-")).map_err(|error| {
         format!("Cannot use the address {user}@{domain}: {error}. Set a valid one in {FILE}.")
     })
 }

@@ -139,6 +139,13 @@ fn host_name_may_have_an_underscore() {
 }
 
 #[test]
+fn mail_name_may_end_with_a_dot() {
+    let host = Host::new();
+    host.write("etc/mailname", "mailname.example.\n");
+    assert_eq!(host.run(ALARM).0, 0);
+}
+
+#[test]
 fn sender_has_the_best_known_domain() {
     let host = Host::new();
     let sends = |arguments: &str, sender: &str| {

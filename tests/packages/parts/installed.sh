@@ -269,7 +269,8 @@ HOOK
 node_hooks() {
     local old=/etc/corosync/qdevice/hooks.d new=/etc/corosync/qdevice-hooks.d
     sh_inside "install -d -m 1777 /tmp/events; install -D /dev/stdin $old/trial; cp $old/trial $old/twice
-        install /bin/true $new/twice; ln -sr /bin/true $old/link" <<'HOOK'
+        install /bin/true $new/twice; ln -sr /bin/true $old/link
+        install /bin/true $old/linked; ln -s $old/linked $new/" <<'HOOK'
 #!/bin/sh
 echo "$COROSYNC_EVENT $(id -un)" >>/tmp/events/node
 HOOK
@@ -277,7 +278,7 @@ HOOK
     soon "a hook from the old directory runs as nobody, and writes to /tmp" \
         sh_inside 'grep "server-connected nobody" /tmp/events/node'
     check "its old path, a relative link and a namesake still work" sh_inside \
-        "test -x $old/trial && $new/link && cmp /bin/true $new/twice && test -e $new/twice.old"
+        "test -x $old/trial && $new/link && $new/linked && cmp /bin/true $new/twice && test -e $new/twice.old"
     sh_inside "rm -r $old /tmp/events/node; systemctl restart corosync-qdevice"
     soon "it survives what pvecm deletes" sh_inside 'grep "server-connected nobody" /tmp/events/node'
     sh_inside "rm $new/*"

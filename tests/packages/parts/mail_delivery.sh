@@ -126,6 +126,9 @@ long_names() {
 }
 
 removed_device() {
+    check "the hook fails if a wrapper passes it a single event" fails on node1 \
+        'COROSYNC_EVENT=health-changed /usr/share/corosync-qdevice/hooks/mail'
+    soon "and says why" finds node1 journalctl 'Add that line to your wrapper'
     step node2 'ip route add blackhole 10.0.0.1/32'
     tries=120 soon "node1 reports that node2 has lost the arbiter" relayed '"problems":\["node-apart"\]'
     step node2 "$tool remove --yes"

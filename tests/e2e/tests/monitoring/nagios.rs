@@ -101,6 +101,25 @@ fn nagios_check_returns_exit_codes() {
 }
 
 #[test]
+fn refused_status_command_is_unknown() {
+    if test_support::skip::without(&["python3"]) {
+        return;
+    }
+    let mut testbed = our_testbed();
+    testbed.start_arbiter().unwrap();
+    testbed.start_two().unwrap();
+    let rule = r#"sh -c '[ "$2" = -s ] && exec "$0" "$@"; echo not allowed >&2'"#;
+    for (tool, socket, args) in [
+        ("qnetd-tool", testbed.arbiter_socket(), &["--qnetd"][..]),
+        ("qdevice-tool", testbed.node_socket(1), &[]),
+    ] {
+        let result = run_check(&format!("{rule} '{ALL}' {tool}"), &socket, args);
+        let text = "UNKNOWN: the command status failed: not allowed\n".to_owned();
+        assert_eq!(result, Some((text, Some(3))));
+    }
+}
+
+#[test]
 fn name_of_plugin_chooses_the_daemon() {
     if test_support::skip::without(&["python3"]) {
         return;

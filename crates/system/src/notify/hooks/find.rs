@@ -109,6 +109,10 @@ impl Found {
         }
         match look(entry, owner) {
             Ok(Some(Kind::Program)) => self.hooks.push(entry.to_owned()),
+            Ok(None) if entry.is_symlink() => {
+                let text = format!("Cannot run hook {}: it is a broken link", entry.display());
+                self.refused.push(Refusal::new(text, None));
+            }
             // Ignore other files: they may be notes, or hooks that are not enabled yet.
             Ok(Some(Kind::Other | Kind::Directory) | None) => {}
             Err(refused) => self.refused.push(refused),

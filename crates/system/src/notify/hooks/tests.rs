@@ -268,6 +268,14 @@ fn rejects_hooks_writable_by_others() {
 }
 
 #[test]
+fn reports_broken_link() {
+    let folder = Folder::new();
+    std::os::unix::fs::symlink("removed", folder.hooks().join("mail")).unwrap();
+    let Found { refused, .. } = find::hooks(&folder.hooks(), current_user());
+    assert!(refused[0].text.ends_with("mail: it is a broken link"));
+}
+
+#[test]
 fn skips_backups_and_disabled_hooks() {
     let folder = Folder::new();
     let run = [
