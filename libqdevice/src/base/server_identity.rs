@@ -21,6 +21,9 @@ pub enum ServerIdentity {
 }
 
 impl ServerIdentity {
+    /// Usual id of our server while it is anonymous.
+    pub const ID_WITHOUT_CERTIFICATES: u64 = 1;
+
     /// Whether both identities may belong to the same server. An unknown identity matches any
     /// other.
     pub fn may_be(self, other: Self) -> bool {

@@ -1,5 +1,5 @@
 use super::QnetdSettings;
-use crate::base::{Handover, TlsSupport};
+use crate::base::{Handover, ServerIdentity, TlsSupport};
 
 /// Server configuration, fixed at start.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
@@ -28,7 +28,7 @@ pub struct ServerConfig {
 
 impl ServerConfig {
     /// Usual [`id`](Self::id) of a server without certificates.
-    pub const ID_WITHOUT_CERTIFICATES: u64 = 1;
+    pub const ID_WITHOUT_CERTIFICATES: u64 = ServerIdentity::ID_WITHOUT_CERTIFICATES;
 
     /// Returns the identity as messages and the state file have it.
     pub(super) fn identity_number(&self) -> u64 {

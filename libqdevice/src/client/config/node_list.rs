@@ -208,6 +208,18 @@ mod tests {
     }
 
     #[test]
+    fn ring_addresses_cover_all_nodes_and_links() {
+        let cmap = cmap(&[
+            ("nodelist.node.0.nodeid", CmapValue::U32(1)),
+            ("nodelist.node.0.ring0_addr", "192.0.2.1".into()),
+            ("nodelist.node.1.nodeid", CmapValue::U32(2)),
+            ("nodelist.node.1.ring1_addr", "b.example".into()),
+        ]);
+        let expected = RingAddresses::new(["192.0.2.1", "b.example"]);
+        assert_eq!(ring_addresses(&cmap), expected);
+    }
+
+    #[test]
     fn host_name_is_name_of_node() {
         let cmap = cmap(&[
             ("nodelist.node.0.name", "a".into()),

@@ -278,9 +278,12 @@ impl Grant {
         if !self.identity.may_be(identity) {
             self.on_server_replaced(local);
         }
-        if self.id == self.identity {
+        let is_revealed = self.id == ServerIdentity::Known(ServerIdentity::ID_WITHOUT_CERTIFICATES)
+            && self.identity == ServerIdentity::Anonymous
+            && identity != ServerIdentity::Anonymous;
+        if self.id == self.identity || is_revealed {
             // The id is derived from the certificates, so it changes when the server loads new
-            // ones.
+            // ones, or reveals them after it has run with `-s off`.
             self.id = identity;
         }
         self.identity = identity;

@@ -443,6 +443,20 @@ fn verified_server_is_never_used_without_tls() {
 }
 
 #[test]
+fn greeting_says_that_server_was_verified() {
+    let tls = TlsSupport::Supported;
+    let mut bench = Bench::new(ClientConfig { tls, ..config() });
+    bench.node = bench.node.with_verified_servers([config().host].into());
+    bench.membership(RING, &[1, 2]);
+    bench.link(Link::Up);
+    let sent = bench.sent();
+    assert!(
+        matches!(&sent[..], [Message::PreInit(greeting)] if greeting.has_verified),
+        "{sent:?}"
+    );
+}
+
+#[test]
 fn tls_choice_matches_c() {
     let (off, on, required) = (
         TlsSupport::Unsupported,

@@ -1,13 +1,15 @@
 //! Tests of a name that leads to another server than before.
 
-use crate::base::{Algorithm, NodeId, NodeList, Quorate, TlsSupport, Verbosity, Vote};
+use crate::base::{
+    Algorithm, NodeId, NodeList, Quorate, ServerIdentity, TlsSupport, Verbosity, Vote,
+};
 use crate::client::tests::agreeing_node::{Node, agreed_on, set};
 use crate::client::tests::harness::{RING, config_with_servers, quorum_nodes, running_votes};
 use crate::client::{
     ClientConfig, Corosync, Event, Link, LinkFault, StoredAgreement, servers_text,
 };
 use crate::vote::{Strategy, WaitForAll};
-use crate::wire::{Announcement, Arbiter};
+use crate::wire::{Announcement, Arbiter, Message, Relay};
 
 /// Number that a server without certificates sends as its identity.
 const ANONYMOUS: u64 = 0;
@@ -120,7 +122,7 @@ fn identity_that_one_node_knows_is_agreed() {
             nodes: [NodeId(1), NodeId(2)].into(),
             wanted: [Arbiter {
                 host,
-                id: crate::base::ServerIdentity::Unknown,
+                id: ServerIdentity::Unknown,
             }]
             .into(),
             is_ready: true,
@@ -187,6 +189,40 @@ fn server_hears_only_of_its_own_vote() {
         node.server_id = Some(5);
         node.connect(0, 5);
         assert_eq!(node.has_reported_vote, is_reported, "{first_server}");
+    }
+}
+
+/// The server has first run with `-s off`, and reveals its identity during the connection.
+#[test]
+fn vote_outlasts_reconnect_after_revealed_identity() {
+    let mut node = Node::new(&["a"], agreed_on(&[&[("a", 5)]]));
+    node.server_id = Some(ServerIdentity::ID_WITHOUT_CERTIFICATES);
+    node.connect(0, ANONYMOUS);
+    let revealed = Relay {
+        server: Some(5),
+        ..Relay::default()
+    };
+    node.receive(0, Message::Relay(revealed));
+    node.vote(0, Vote::Ack);
+    assert!(casts(&node));
+    node.link(0, Link::Down(LinkFault::Closed));
+    node.votes.clear();
+    node.server_id = Some(5);
+    node.connect(0, 5);
+    assert!(casts(&node) && !node.votes.contains(&false));
+}
+
+#[test]
+fn vote_outlasts_reconnects_to_anonymous_server() {
+    let mut node = Node::new(&["a"], agreed_on(&[&[("a", ANONYMOUS)]]));
+    node.server_id = Some(ServerIdentity::ID_WITHOUT_CERTIFICATES);
+    node.connect(0, ANONYMOUS);
+    for _ in 0..2 {
+        node.vote(0, Vote::Ack);
+        node.link(0, Link::Down(LinkFault::Closed));
+        node.votes.clear();
+        node.connect(0, ANONYMOUS);
+        assert!(casts(&node) && !node.votes.contains(&false));
     }
 }
 
