@@ -1,8 +1,8 @@
 //! Decides which clients may use the name of a cluster, and remembers the facts that this needs
 //! while the cluster is away.
 //!
-//! A refusal can only keep a client from the vote, and a displaced client is a lost node to the
-//! guard. So a fault here cannot give the vote to two partitions.
+//! A refusal keeps a client from the vote, and a displaced client is a lost node to the guard. That
+//! is only safe for a client whose vote expires, hence [`Candidate::keeps_vote_alone`].
 
 use super::cluster::{Candidate, Cluster, Session};
 use super::{Refusal, ServerConfig};
@@ -25,7 +25,7 @@ pub(super) struct Registry {
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
 #[serde(default)]
 struct Entry {
-    /// Whether verified nodes have reported `tls: required`.
+    /// Whether verified nodes have reported `tls: required` while all nodes were connected.
     requires_tls: bool,
     addresses: RingAddresses,
     /// Whether `addresses` come from a verified node.
@@ -38,7 +38,7 @@ struct Entry {
 impl Registry {
     /// Checks whether a client may use the name of a cluster, whose connected nodes are `cluster`.
     ///
-    /// If a verified client passes, the caller must disconnect any unverified ones.
+    /// If a verified client passes, the caller must disconnect those that yield to it.
     ///
     /// # Errors
     ///
@@ -53,7 +53,7 @@ impl Registry {
     ) -> Result<(), Refusal> {
         let is_verified = candidate.protection == Protection::Verified;
         let entry = self.entries.get(name);
-        if !is_verified && cluster.is_some_and(Cluster::is_verified) {
+        if !is_verified && cluster.is_some_and(|it| it.excludes_unverified(candidate)) {
             return Err(Refusal::CertificateInUse);
         }
         if !is_verified && config.verifies() && entry.is_some_and(|entry| entry.requires_tls) {
@@ -109,9 +109,7 @@ impl Registry {
             // If this was set, the administrator has turned verification off for this server.
             new.requires_tls = false;
         } else if latest.profile().is_some() {
-            new.requires_tls = sessions(Some(cluster))
-                .filter_map(Session::profile)
-                .any(|profile| profile.tls == TlsSupport::Required);
+            new.requires_tls &= reports_required_tls(cluster);
         }
         if let Some(addresses) = latest.ring_addresses() {
             new.addresses = addresses.clone();
@@ -120,6 +118,24 @@ impl Registry {
         }
         if old != Some(&new) {
             self.entries.insert(name.clone(), new);
+            *self.is_changed = true;
+        }
+    }
+
+    /// Records `tls: required` once all nodes are connected with the certificate. Until then, a
+    /// node that has yet to follow must get the vote if the others fail.
+    pub(super) fn require_tls_if_complete(&mut self, cluster: &Cluster) {
+        if !reports_required_tls(cluster) {
+            return;
+        }
+        let Some(entry) = self.entries.get_mut(cluster.name()) else {
+            return;
+        };
+        if !entry.requires_tls
+            && sessions(Some(cluster)).all(Session::is_verified)
+            && cluster.is_complete()
+        {
+            entry.requires_tls = true;
             *self.is_changed = true;
         }
     }
@@ -187,6 +203,12 @@ fn sessions(cluster: Option<&Cluster>) -> impl Iterator<Item = &Session> {
     all.map(|(_, session)| session)
 }
 
+fn reports_required_tls(cluster: &Cluster) -> bool {
+    sessions(Some(cluster))
+        .filter_map(Session::profile)
+        .any(|profile| profile.tls == TlsSupport::Required)
+}
+
 /// Returns how long the known addresses keep their precedence. By default, one heartbeat is the
 /// time limit of a node's attempt to connect, and the next attempt follows within half of one.
 fn precedence(heartbeat: Millis) -> Millis {
@@ -231,10 +253,11 @@ impl StoredRegistry {
         self.clusters.iter().map(StoredEntry::cluster).collect()
     }
 
-    /// Drops the requirements of TLS. An outdated one would refuse the real cluster until `forget`,
-    /// and the nodes report their setting again as soon as they connect.
+    /// Drops the facts about TLS settings, which may have changed by the time of a restore. An
+    /// outdated one would cost the real cluster its vote, and the nodes report theirs again.
     #[must_use]
     pub fn for_backup(mut self) -> Self {
+        self.clusters.retain(|stored| !stored.entry.is_anonymous);
         for stored in &mut self.clusters {
             stored.entry.requires_tls = false;
         }

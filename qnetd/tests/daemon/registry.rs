@@ -40,7 +40,8 @@ fn stop(daemon: Daemon, signal: &str) {
 )]
 fn wait_for_file(env: &TestEnv) {
     let start = Instant::now();
-    while !env.path("state.clusters").exists() {
+    let is_required = |text: String| text.contains(r#""requires_tls":true"#);
+    while !fs::read_to_string(env.path("state.clusters")).is_ok_and(is_required) {
         assert!(start.elapsed() < Duration::from_secs(30), "no file");
         std::thread::sleep(Duration::from_millis(50));
     }
@@ -68,6 +69,8 @@ fn required_tls_survives_restart_until_forget() {
         let daemon = env.start_tls("on");
         let mut node = env.tls_client("alpha", Some(&keys.cluster("alpha")));
         assert_eq!(init(&mut node, TlsSupport::Required).error, Some(0));
+        node.report(NodeListKind::InitialConfig, &[1]);
+        node.report(NodeListKind::Membership, &[1]);
         if signal == "KILL" {
             wait_for_file(&env);
         }

@@ -6,6 +6,7 @@
 use crate::arbiter::STORE_DELAY;
 use crate::invariants::{Checked, Rule, broken};
 use crate::plan::FaultKind;
+use crate::program::ServerProgram;
 use crate::world::World;
 use libqdevice::base::TlsSupport;
 use libqdevice::server::{Action, Event, PeerId};
@@ -20,8 +21,10 @@ const PRECEDENCE: u64 = 29_700;
 #[derive(Debug, Default)]
 pub(crate) struct Owners {
     clients: BTreeMap<PeerId, Client>,
-    /// Whether verified nodes have reported `tls: required`.
+    /// Whether verified nodes have reported `tls: required` while all nodes were connected.
     requires_tls: Fact,
+    /// Whether the last event was a node list or a profile.
+    has_new_report: bool,
     /// Whether the last ring addresses that the server has accepted are those of real nodes.
     knows_addresses: Fact,
     /// Whether those nodes were verified.
@@ -113,9 +116,8 @@ impl Owners {
     fn learn(&mut self, client: Client, now: u64) {
         if !client.is_verified {
             self.requires_tls.set(false, now);
-        } else if client.is_ours {
-            let is_required = self.admitted().any(|one| one.has_reported_required);
-            self.requires_tls.set(is_required, now);
+        } else if client.is_ours && !self.admitted().any(|one| one.has_reported_required) {
+            self.requires_tls.set(false, now);
         }
         if client.is_ours {
             self.knows_addresses.set(!client.is_namesake, now);
@@ -188,6 +190,8 @@ impl World {
             Message::Relay(relay) => relay.profile.as_ref(),
             _ => None,
         };
+        owners.has_new_report = matches!(message, Message::NodeList(_))
+            || matches!(message, Message::Relay(_)) && profile.is_some();
         let (Some(profile), Some(client)) = (profile, owners.clients.get_mut(&peer)) else {
             return;
         };
@@ -219,7 +223,23 @@ impl World {
                 _ => {}
             }
         }
+        self.learn_required_tls(server);
         checked
+    }
+
+    fn learn_required_tls(&mut self, server: usize) {
+        let arbiter = &mut self.arbiters[server];
+        let Some(ServerProgram::Ours(program)) = &arbiter.server else {
+            return;
+        };
+        let owners = &mut arbiter.owners;
+        if std::mem::take(&mut owners.has_new_report)
+            && owners.admitted().any(|one| one.has_reported_required)
+            && owners.admitted().all(|one| one.is_verified)
+            && program.is_complete(&"sim".into()) == Some(true)
+        {
+            owners.requires_tls.set(true, self.now);
+        }
     }
 
     fn check_admission(&mut self, server: usize, peer: PeerId) -> Checked {

@@ -152,7 +152,9 @@ impl Script {
         let is_copy = self.rng.chance(40);
         // A copy that runs the C qdevice looks like the original, so the world ends early.
         let is_c = self.rng.chance(if is_copy { 5 } else { 50 });
-        let algorithm = if self.rng.chance(80) {
+        // The arbiter must take such a client for a real node that has kept its vote.
+        let is_exempt = is_c && !is_copy && self.plan.algorithm == Algorithm::TwoNodeLms;
+        let algorithm = if self.rng.chance(80) && !is_exempt {
             self.plan.algorithm
         } else {
             Algorithm::Lms

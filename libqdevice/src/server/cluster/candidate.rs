@@ -39,6 +39,16 @@ impl Candidate<'_> {
         self.init.profile.as_ref()?.ring_addresses()
     }
 
+    /// Whether the client is a C node with `2nodelms`, which keeps its vote without a connection.
+    ///
+    /// Such a node must stay connected even if it lacks the certificate, because a restarted
+    /// server would otherwise give the vote to the other node as well.
+    pub(in crate::server) fn keeps_vote_alone(&self) -> bool {
+        self.kind() == ClientKind::CWithTwoNodeLms
+            && self.init.profile.is_none()
+            && !lists_relay(self.init)
+    }
+
     pub(super) fn kind(&self) -> ClientKind {
         if lists_option(self.init, OptType::Lease) {
             ClientKind::Leased

@@ -285,12 +285,15 @@ impl Cluster {
         self.sessions.get(&node).map(Box::as_ref)
     }
 
-    /// Whether the nodes have shown the cluster's certificate. Either all of them have or none has,
-    /// because a verified node displaces the others.
+    /// Whether a node has shown the cluster's certificate.
     pub(super) fn is_verified(&self) -> bool {
-        self.sessions
-            .first_key_value()
-            .is_some_and(|(_, session)| session.protection == Protection::Verified)
+        self.sessions.values().any(|session| session.is_verified())
+    }
+
+    /// Whether the certificate of a connected node keeps out a candidate that has none.
+    pub(super) fn excludes_unverified(&self, candidate: &Candidate<'_>) -> bool {
+        let may_stay = candidate.keeps_vote_alone() && self.algorithm == Algorithm::TwoNodeLms;
+        self.is_verified() && !may_stay
     }
 
     /// Whether all configured nodes are connected and in one partition. They then do not need the

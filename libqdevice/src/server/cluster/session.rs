@@ -1,5 +1,7 @@
 use super::candidate::{Candidate, lists_option};
-use crate::base::{Diagnostic, Heuristics, NodeProfile, Protection, RingAddresses, Vote};
+use crate::base::{
+    Algorithm, Diagnostic, Heuristics, NodeProfile, Protection, RingAddresses, Vote,
+};
 use crate::server::PeerId;
 use crate::wire::OptType;
 use std::sync::Arc;
@@ -16,6 +18,8 @@ pub(in crate::server) struct Session {
     pub(super) server_id: Option<u64>,
     /// Whether the client supports any extension of the protocol, unlike a C node.
     is_extended: bool,
+    /// See [`Candidate::keeps_vote_alone`].
+    keeps_vote_alone: bool,
     /// Latest profile of the client. Boxed, because C nodes have none.
     pub(super) profile: Option<Box<NodeProfile>>,
     pub(super) shown: Shown,
@@ -60,10 +64,21 @@ impl Session {
             protection: candidate.protection,
             server_id: candidate.server_id,
             is_extended: init.profile.is_some() || lists_option(init, OptType::ServerId),
+            keeps_vote_alone: candidate.keeps_vote_alone(),
             profile: init.profile.clone().map(Box::new),
             shown: Shown::default(),
             farewells: Diagnostic::default(),
         }
+    }
+
+    pub(in crate::server) fn is_verified(&self) -> bool {
+        self.protection == Protection::Verified
+    }
+
+    /// Whether a verified candidate displaces this client.
+    pub(in crate::server) fn yields_to(&self, candidate: &Candidate<'_>) -> bool {
+        let stays = self.keeps_vote_alone && candidate.algorithm == Algorithm::TwoNodeLms;
+        !self.is_verified() && !stays
     }
 
     pub(in crate::server) const fn peer(&self) -> PeerId {

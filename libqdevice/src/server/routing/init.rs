@@ -2,7 +2,7 @@
 
 use super::Parts;
 use crate::base::{ClusterName, NodeId, Protection, TlsSupport};
-use crate::server::cluster::{lists_option, lists_relay, server_id_for};
+use crate::server::cluster::{Candidate, lists_option, lists_relay, server_id_for};
 use crate::server::clusters::ClusterId;
 use crate::server::connections::Connection;
 use crate::server::context::Turn;
@@ -75,10 +75,8 @@ impl Parts {
         let connected = self.clusters.named(&name);
         self.registry
             .check(&name, &candidate, connected, turn.now, turn.config)?;
-        if candidate.protection == Protection::Verified
-            && connected.is_some_and(|cluster| !cluster.is_verified())
-        {
-            self.displace(&name, turn);
+        if candidate.protection == Protection::Verified {
+            self.displace(&name, &candidate, turn);
         }
         let cluster = self
             .clusters
@@ -98,8 +96,9 @@ impl Parts {
     }
 
     /// Disconnects the unverified clients of a cluster. Their grants end like those of lost nodes.
-    fn displace(&mut self, name: &ClusterName, turn: &mut Turn<'_>) {
-        self.disconnect_cluster(name, Cause::Excluded(Refusal::CertificateInUse), turn);
+    fn displace(&mut self, name: &ClusterName, candidate: &Candidate<'_>, turn: &mut Turn<'_>) {
+        let cause = Cause::Excluded(Refusal::CertificateInUse);
+        self.disconnect_nodes(name, |session| session.yields_to(candidate), cause, turn);
         self.close_disconnected(turn);
     }
 

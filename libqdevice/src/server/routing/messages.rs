@@ -133,6 +133,11 @@ impl Parts {
         } else if kind == MsgType::NodeList {
             self.reveal_identity(cluster, turn);
         }
+        if has_profile || kind == MsgType::NodeList {
+            if let Some(cluster) = self.clusters.get(cluster) {
+                self.registry.require_tls_if_complete(cluster);
+            }
+        }
         Ok(result.ok_or(Refusal::BeforeInit(kind))??)
     }
 

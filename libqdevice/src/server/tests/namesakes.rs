@@ -1,9 +1,9 @@
 //! Clients that use the name of another cluster.
 
 use super::*;
-use crate::base::NodeProfile;
+use crate::base::{Algorithm, NodeProfile};
 use crate::server::StoredRegistry;
-use crate::wire::ReplyErrorCode;
+use crate::wire::{ReplyErrorCode, algorithm_number};
 
 const REAL: &str = "10.0.0.1 10.0.0.2";
 const COPY: &str = "10.9.0.1 10.9.0.2";
@@ -14,12 +14,14 @@ struct Client {
     tls: TlsSupport,
     /// `None` for a C node.
     addresses: Option<&'static str>,
+    algorithm: Algorithm,
 }
 
 const fn ours(tls: TlsSupport, addresses: &'static str) -> Client {
     Client {
         tls,
         addresses: Some(addresses),
+        algorithm: Algorithm::FfSplit,
     }
 }
 
@@ -65,6 +67,7 @@ impl Client {
             peer,
             Message::Init(Init {
                 profile,
+                algorithm: Some(algorithm_number(self.algorithm)),
                 ..init(node)
             }),
         )
@@ -81,6 +84,12 @@ impl Client {
         }
     }
 
+    /// Connects as the only node of its cluster, which is then complete.
+    fn connect_alone(self, bench: &mut Bench, peer: u64) {
+        assert_eq!(self.connect(bench, peer, 1), Admitted);
+        report_nodes(bench, peer, &[1]);
+    }
+
     /// Reports the settings of this client after a reload of corosync.conf.
     fn reload(self, bench: &mut Bench, peer: u64) {
         let profile = self.profile();
@@ -92,6 +101,11 @@ impl Client {
             }),
         );
     }
+}
+
+fn report_nodes(bench: &mut Bench, peer: u64, nodes: &[u32]) {
+    bench.send(peer, config(nodes));
+    bench.send(peer, membership(RingId::new(1, 8), nodes));
 }
 
 fn server() -> Bench {
@@ -171,7 +185,7 @@ fn grant_of_displaced_client_must_expire() {
 #[test]
 fn required_tls_holds_while_nodes_are_away() {
     let mut bench = server();
-    assert_eq!(REQUIRED.connect(&mut bench, 1, 1), Admitted);
+    REQUIRED.connect_alone(&mut bench, 1);
     leave(&mut bench, 1);
     let restarted = restart(&mut bench, server());
     for mut bench in [bench, restarted] {
@@ -191,12 +205,83 @@ fn required_tls_holds_while_nodes_are_away() {
 #[test]
 fn backup_keeps_addresses_but_not_required_tls() {
     let mut bench = server();
-    assert_eq!(REQUIRED.connect(&mut bench, 1, 1), Admitted);
+    REQUIRED.connect_alone(&mut bench, 1);
     let mut restored = server();
     let backup = bench.server.registry().for_backup();
     restored.server.restore_registry(backup);
     assert_ne!(CLONE.connect(&mut restored, 1, 1), Admitted);
     assert_eq!(OFF.connect(&mut restored, 2, 1), Admitted);
+}
+
+#[test]
+fn tls_is_required_only_once_all_nodes_use_it() {
+    let requires_tls = Refused(ReplyErrorCode::ClusterRequiresTls);
+    for (connected, expected) in [(1, Admitted), (2, requires_tls)] {
+        let mut bench = server();
+        for node in 1..=connected {
+            assert_eq!(REQUIRED.connect(&mut bench, node.into(), node), Admitted);
+            report_nodes(&mut bench, node.into(), &[1, 2]);
+        }
+        for node in 1..=connected {
+            leave(&mut bench, node.into());
+        }
+        assert_eq!(OFF.connect(&mut bench, 3, 2), expected);
+    }
+}
+
+const fn with_2nodelms(client: Client) -> Client {
+    Client {
+        algorithm: Algorithm::TwoNodeLms,
+        ..client
+    }
+}
+
+#[test]
+fn c_node_with_2nodelms_stays_beside_certificate() {
+    let (plain, verified) = (with_2nodelms(C_OFF), with_2nodelms(REQUIRED));
+    for order in [[plain, verified], [verified, plain]] {
+        let mut bench = server();
+        for (node, client) in (1..).zip(order) {
+            assert_eq!(client.connect(&mut bench, node.into(), node), Admitted);
+            report_nodes(&mut bench, node.into(), &[1, 2]);
+        }
+        assert_eq!(bench.server.is_complete(&"K".into()), Some(true));
+        leave(&mut bench, 1);
+        leave(&mut bench, 2);
+        assert_eq!(plain.connect(&mut bench, 3, 1), Admitted);
+    }
+}
+
+#[test]
+fn claim_of_2nodelms_opens_no_other_cluster() {
+    let mut bench = server();
+    assert_eq!(with_2nodelms(C_OFF).connect(&mut bench, 1, 1), Admitted);
+    REQUIRED.connect_alone(&mut bench, 2);
+    assert_eq!(
+        with_2nodelms(C_OFF).connect(&mut bench, 3, 2),
+        ClosedSilently
+    );
+    leave(&mut bench, 2);
+    assert_eq!(
+        with_2nodelms(C_OFF).connect(&mut bench, 4, 2),
+        ClosedSilently
+    );
+}
+
+#[test]
+fn our_node_with_2nodelms_needs_certificate() {
+    let mut bench = server();
+    assert_eq!(with_2nodelms(ON).connect(&mut bench, 1, 1), Admitted);
+    let refused = Refused(ReplyErrorCode::CertificateInUse);
+    assert_eq!(with_2nodelms(OFF).connect(&mut bench, 2, 2), refused);
+}
+
+#[test]
+fn registry_outlives_shutdown() {
+    let mut bench = server();
+    REQUIRED.connect_alone(&mut bench, 1);
+    bench.handle(Event::Shutdown);
+    assert_eq!(bench.server.registry().names(), ["K".into()]);
 }
 
 #[test]
@@ -212,7 +297,7 @@ fn certificate_alone_does_not_require_tls() {
 #[test]
 fn other_tls_setting_ends_requirement() {
     let mut bench = server();
-    assert_eq!(REQUIRED.connect(&mut bench, 1, 1), Admitted);
+    REQUIRED.connect_alone(&mut bench, 1);
     leave(&mut bench, 1);
     assert_eq!(ON.connect(&mut bench, 2, 1), Admitted);
     leave(&mut bench, 2);
@@ -222,7 +307,7 @@ fn other_tls_setting_ends_requirement() {
 #[test]
 fn requirement_lasts_while_one_node_reports_it() {
     let mut bench = server();
-    assert_eq!(REQUIRED.connect(&mut bench, 1, 1), Admitted);
+    REQUIRED.connect_alone(&mut bench, 1);
     assert_eq!(ON.connect(&mut bench, 2, 2), Admitted);
     leave(&mut bench, 1);
     leave(&mut bench, 2);
@@ -244,6 +329,7 @@ fn reload_with_tls_off_ends_requirement() {
         ..leased(1)
     };
     bench.send(1, Message::Init(request));
+    report_nodes(&mut bench, 1, &[1]);
     OFF.reload(&mut bench, 1);
     leave(&mut bench, 1);
     assert_eq!(OFF.connect(&mut bench, 2, 1), Admitted);
@@ -257,6 +343,7 @@ fn plain_client_cannot_require_tls() {
         ..init(1)
     };
     bench.admit_with(1, "K", request);
+    report_nodes(&mut bench, 1, &[1]);
     leave(&mut bench, 1);
     assert_eq!(OFF.connect(&mut bench, 2, 1), Admitted);
 }
@@ -264,7 +351,7 @@ fn plain_client_cannot_require_tls() {
 #[test]
 fn server_without_tls_ignores_requirement() {
     let mut bench = server();
-    assert_eq!(REQUIRED.connect(&mut bench, 1, 1), Admitted);
+    REQUIRED.connect_alone(&mut bench, 1);
     let mut bench = restart(&mut bench, with_tls(TlsSupport::Unsupported));
     assert_eq!(OFF.connect(&mut bench, 1, 1), Admitted);
     let mut bench = restart(&mut bench, server());

@@ -129,3 +129,15 @@ fn cluster_is_complete_once_all_nodes_are_connected() {
     connect(&mut bench, 2);
     assert_eq!(bench.server.is_complete(&name), Some(true));
 }
+
+#[test]
+fn backup_does_not_hide_identity() {
+    let mut off = start(TlsSupport::Unsupported, None);
+    connect(&mut off, 1);
+    for (tls, identity) in [(TlsSupport::Supported, 5), (TlsSupport::Unsupported, 0)] {
+        let mut restored = start(tls, None);
+        let backup = off.server.registry().for_backup();
+        restored.server.restore_registry(backup);
+        assert_eq!(connect(&mut restored, 1).1, [identity]);
+    }
+}
