@@ -13,7 +13,8 @@ pub fn make_private() -> Result<(), Problem> {
             "Cannot make the output file private: {error}. No key or token was written, because \
              other users could read it"
         );
-        let fix = "redirect the output to a file that only its owner can read, or to a pipe";
+        let fix = "redirect the output to a pipe, or to a file that only its owner can read, such as \
+                   a new one after umask 077";
         Problem::by_hand(reason, fix)
     })
 }

@@ -38,7 +38,7 @@ struct Entry {
 impl Registry {
     /// Checks whether a client may use the name of a cluster, whose connected nodes are `cluster`.
     ///
-    /// If a verified client passes, the caller must disconnect those that yield to it.
+    /// If a verified client passes, the caller must disconnect those that it displaces.
     ///
     /// # Errors
     ///

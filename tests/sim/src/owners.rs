@@ -114,9 +114,8 @@ impl Owners {
 
     /// Records the statements of an admitted client.
     fn learn(&mut self, client: Client, now: u64) {
-        if !client.is_verified {
-            self.requires_tls.set(false, now);
-        } else if client.is_ours && !self.admitted().any(|one| one.has_reported_required) {
+        let is_reported = self.admitted().any(|one| one.has_reported_required);
+        if !client.is_verified || client.is_ours && !is_reported {
             self.requires_tls.set(false, now);
         }
         if client.is_ours {

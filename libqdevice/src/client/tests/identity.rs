@@ -194,7 +194,7 @@ fn server_hears_only_of_its_own_vote() {
 
 /// The server has first run with `-s off`, and reveals its identity during the connection.
 #[test]
-fn vote_outlasts_reconnect_after_revealed_identity() {
+fn revealed_identity_does_not_cost_the_vote() {
     let mut node = Node::new(&["a"], agreed_on(&[&[("a", 5)]]));
     node.server_id = Some(ServerIdentity::ID_WITHOUT_CERTIFICATES);
     node.connect(0, ANONYMOUS);

@@ -296,6 +296,21 @@ impl Cluster {
         self.is_verified() && !may_stay
     }
 
+    /// Returns the clients that a verified candidate displaces: all without a certificate, except
+    /// one that keeps its vote alone and could be another node of the candidate's cluster.
+    pub(super) fn displaced_by(&self, candidate: &Candidate<'_>) -> Vec<PeerId> {
+        let has_same_rules =
+            candidate.algorithm == self.algorithm && candidate.tie_breaker == self.tie_breaker;
+        let mut displaced = Vec::new();
+        for (node, session) in &self.sessions {
+            let stays = session.keeps_vote_alone && has_same_rules && *node != candidate.node;
+            if !session.is_verified() && !stays {
+                displaced.push(session.peer);
+            }
+        }
+        displaced
+    }
+
     /// Whether all configured nodes are connected and in one partition. They then do not need the
     /// vote.
     pub(super) fn is_complete(&self) -> bool {

@@ -1,7 +1,5 @@
 use super::candidate::{Candidate, lists_option};
-use crate::base::{
-    Algorithm, Diagnostic, Heuristics, NodeProfile, Protection, RingAddresses, Vote,
-};
+use crate::base::{Diagnostic, Heuristics, NodeProfile, Protection, RingAddresses, Vote};
 use crate::server::PeerId;
 use crate::wire::OptType;
 use std::sync::Arc;
@@ -19,7 +17,7 @@ pub(in crate::server) struct Session {
     /// Whether the client supports any extension of the protocol, unlike a C node.
     is_extended: bool,
     /// See [`Candidate::keeps_vote_alone`].
-    keeps_vote_alone: bool,
+    pub(super) keeps_vote_alone: bool,
     /// Latest profile of the client. Boxed, because C nodes have none.
     pub(super) profile: Option<Box<NodeProfile>>,
     pub(super) shown: Shown,
@@ -73,12 +71,6 @@ impl Session {
 
     pub(in crate::server) fn is_verified(&self) -> bool {
         self.protection == Protection::Verified
-    }
-
-    /// Whether a verified candidate displaces this client.
-    pub(in crate::server) fn yields_to(&self, candidate: &Candidate<'_>) -> bool {
-        let stays = self.keeps_vote_alone && candidate.algorithm == Algorithm::TwoNodeLms;
-        !self.is_verified() && !stays
     }
 
     pub(in crate::server) const fn peer(&self) -> PeerId {

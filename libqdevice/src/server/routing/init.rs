@@ -97,8 +97,12 @@ impl Parts {
 
     /// Disconnects the unverified clients of a cluster. Their grants end like those of lost nodes.
     fn displace(&mut self, name: &ClusterName, candidate: &Candidate<'_>, turn: &mut Turn<'_>) {
-        let cause = Cause::Excluded(Refusal::CertificateInUse);
-        self.disconnect_nodes(name, |session| session.yields_to(candidate), cause, turn);
+        let Some(cluster) = self.clusters.named(name) else {
+            return;
+        };
+        for peer in cluster.displaced_by(candidate) {
+            self.disconnect(peer, Cause::Excluded(Refusal::CertificateInUse), turn);
+        }
         self.close_disconnected(turn);
     }
 

@@ -4,7 +4,7 @@ mod init;
 mod messages;
 
 use super::admission::Admission;
-use super::cluster::{Cluster, Session};
+use super::cluster::Cluster;
 use super::clusters::Clusters;
 use super::connections::{Connection, Connections};
 use super::context::Turn;
@@ -145,26 +145,17 @@ impl Parts {
                 return;
             }
         }
-        self.disconnect_nodes(&name, |_| true, Cause::Asked, turn);
+        self.disconnect_cluster(&name, Cause::Asked, turn);
         self.guards.on_take_over(turn.now, name);
     }
 
-    fn disconnect_nodes(
-        &mut self,
-        name: &ClusterName,
-        is_affected: impl Fn(&Session) -> bool,
-        cause: Cause,
-        turn: &mut Turn<'_>,
-    ) {
+    fn disconnect_cluster(&mut self, name: &ClusterName, cause: Cause, turn: &mut Turn<'_>) {
         let sessions = self
             .clusters
             .named(name)
             .into_iter()
             .flat_map(Cluster::sessions);
-        let peers: Vec<PeerId> = sessions
-            .filter(|(_, session)| is_affected(session))
-            .map(|(_, session)| session.peer())
-            .collect();
+        let peers: Vec<PeerId> = sessions.map(|(_, session)| session.peer()).collect();
         for peer in peers {
             self.disconnect(peer, cause, turn);
         }

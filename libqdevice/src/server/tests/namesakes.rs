@@ -1,7 +1,7 @@
 //! Clients that use the name of another cluster.
 
 use super::*;
-use crate::base::{Algorithm, NodeProfile};
+use crate::base::{Algorithm, NodeProfile, TieBreaker};
 use crate::server::StoredRegistry;
 use crate::wire::{ReplyErrorCode, algorithm_number};
 
@@ -253,9 +253,28 @@ fn c_node_with_2nodelms_stays_beside_certificate() {
 }
 
 #[test]
-fn claim_of_2nodelms_opens_no_other_cluster() {
+fn c_node_with_2nodelms_yields_its_node_id() {
     let mut bench = server();
     assert_eq!(with_2nodelms(C_OFF).connect(&mut bench, 1, 1), Admitted);
+    assert_eq!(with_2nodelms(ON).connect(&mut bench, 2, 1), Admitted);
+}
+
+#[test]
+fn c_node_with_other_tie_breaker_is_displaced() {
+    let mut bench = server();
+    let request = Init {
+        algorithm: Some(algorithm_number(Algorithm::TwoNodeLms)),
+        tie_breaker: Some(TieBreaker::Highest),
+        ..init(2)
+    };
+    bench.admit_with(1, "K", request);
+    assert_eq!(with_2nodelms(ON).connect(&mut bench, 2, 1), Admitted);
+}
+
+#[test]
+fn claim_of_2nodelms_opens_no_other_cluster() {
+    let mut bench = server();
+    assert_eq!(with_2nodelms(C_OFF).connect(&mut bench, 1, 2), Admitted);
     REQUIRED.connect_alone(&mut bench, 2);
     assert_eq!(
         with_2nodelms(C_OFF).connect(&mut bench, 3, 2),

@@ -120,7 +120,7 @@ fn turning_tls_off_keeps_identity() {
 }
 
 #[test]
-fn cluster_is_complete_once_all_nodes_are_connected() {
+fn cluster_is_complete_with_all_nodes() {
     let mut bench = start(TlsSupport::Supported, None);
     let name = "K".into();
     assert_eq!(bench.server.is_complete(&name), None);
