@@ -22,6 +22,7 @@ for part in qnetd qdevice; do
     dpkg-deb -x "$(ours $part)" "$build/programs"
 done
 mv "$build"/programs/usr/*bin/* "$build/target/release"
+mv "$build/programs/usr/libexec/corosync-qnetd-mail" "$build/target/release/corosync-mail-hook"
 # All files in the tarball have the time of the commit.
 in_build_root env SOURCE_DATE_EPOCH="$(stat -c %Y "$build/source/rpm/macros")" \
     rpmbuild --quiet -bb --nodeps --nocheck --load /build/source/rpm/macros --define '_topdir /build/rpm' --define 'programs /build/target' \

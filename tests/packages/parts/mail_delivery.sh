@@ -127,7 +127,7 @@ long_names() {
 
 removed_device() {
     check "the hook fails if a wrapper passes it a single event" fails on node1 \
-        'COROSYNC_EVENT=health-changed /usr/share/corosync-qdevice/hooks/mail'
+        'COROSYNC_EVENT=health-changed COROSYNC_EVENT_SOURCE=qdevice /usr/share/corosync-qdevice/hooks/mail'
     soon "and says why" finds node1 journalctl 'Add that line to your wrapper'
     step node2 'ip route add blackhole 10.0.0.1/32'
     tries=120 soon "node1 reports that node2 has lost the arbiter" relayed '"problems":\["node-apart"\]'
