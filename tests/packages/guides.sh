@@ -47,7 +47,8 @@ solved() {
     soon "both nodes have the vote" votes 2
 }
 reports() { on "$1" "$2" | tee "$work/report" && grep -qx " *Code: $3" "$work/report"; }
-fix_for() { grep -x -B 1 " *Code: $1" "$work/report" | proposals; }
+# A fix may continue with commands for firewalls, so only its first line is used.
+fix_for() { awk -v code="$1" '$1 == "Fix:" { fix = $0 } $1 == "Code:" && $2 == code { print fix }' "$work/report" | proposals; }
 finds_no_more() { ! reports "$@" && grep -q '^ok ' "$work/report"; }
 
 proposed_commands() {
