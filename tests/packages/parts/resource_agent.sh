@@ -42,7 +42,9 @@ agent_moves_server() {
     on standby 'rm -r /etc/corosync/qnetd/nssdb'
     on server 'tar -C /etc/corosync/qnetd -c nssdb' | on standby 'tar -C /etc/corosync/qnetd -x'
     check "starts" runs_at server
-    token=$(on server 'corosync-qnetd-tool token trial --host 10.0.0.9' | sed -n 's/.*-tool join //p')
+    token=$(on server 'corosync-qnetd-tool token trial --host 10.0.0.9 -p /run/corosync-qnetd/corosync-qnetd-trial.sock' |
+        sed -n 's/.*-tool join //p')
+    check "the token has not enabled the unit" fails on server 'systemctl is-enabled corosync-qnetd'
     for machine in node1 node2; do
         check "$machine joins" inside corosync-qdevice-tool join "$token"
     done
