@@ -105,6 +105,7 @@ impl World {
     }
 
     pub(crate) fn store_agreement(&mut self, node: usize, state: StoredAgreement) {
+        self.note_agreed_servers(node, &state.agreement);
         let is_stored = self.nodes[node].full_disk == 0;
         let device = &mut self.nodes[node].device;
         if is_stored {

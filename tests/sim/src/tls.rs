@@ -2,12 +2,14 @@
 //! [`Rule::Mismatch`].
 
 use crate::invariants::{Checked, Rule, broken};
+use crate::link::Address;
 use crate::node::Node;
 use crate::plan::{FaultKind, Plan};
 use crate::world::World;
+use libqdevice::base::ServerIdentity;
 use libqdevice::base::TlsSupport::{self, Required, Supported, Unsupported};
 use libqdevice::server::{Action, PeerId};
-use libqdevice::wire::Message;
+use libqdevice::wire::{Agreement, Message};
 use std::collections::BTreeSet;
 
 /// TLS settings of a node, and its history with the servers.
@@ -15,10 +17,17 @@ use std::collections::BTreeSet;
 pub(crate) struct NodeTls {
     /// `tls` in corosync.conf, if it differs from the key of the plan.
     pub(crate) configured: Option<TlsSupport>,
+    /// Whether the qdevice has ever started. Before that, no setting keeps the node out.
+    has_started: bool,
     /// Setting with which the qdevice has last started.
     pub(crate) running: TlsSupport,
     /// Servers that have admitted our qdevice over TLS since it last started with `tls: off`.
     verified: BTreeSet<usize>,
+    /// Servers that the qdevice may have taken for its arbiter: the first that admitted it after a
+    /// start, and those of its agreements.
+    taken_for_arbiter: BTreeSet<usize>,
+    /// Whether a server has admitted the qdevice since it last started.
+    has_been_admitted: bool,
     /// Whether the last message that the qdevice has received shows that the settings do not fit.
     has_met_mismatch: bool,
 }
@@ -26,6 +35,7 @@ pub(crate) struct NodeTls {
 impl NodeTls {
     pub(crate) fn on_start(&mut self, tls: TlsSupport) {
         (self.running, self.has_met_mismatch) = (tls, false);
+        (self.has_started, self.has_been_admitted) = (true, false);
         if tls == Unsupported {
             self.forget_servers();
         }
@@ -33,6 +43,7 @@ impl NodeTls {
 
     pub(crate) fn forget_servers(&mut self) {
         self.verified.clear();
+        self.taken_for_arbiter.clear();
     }
 
     /// Returns whether the node must not use a server with this option `-s`.
@@ -96,12 +107,38 @@ impl World {
         self.has_mismatch(node, server) || needs_certificate && !self.is_verified_by(node, server)
     }
 
+    /// Returns whether a node may refuse a server with `-s off`, because it has verified another
+    /// server at the second address of that name. A node remembers TLS by name, since a server
+    /// without TLS can claim any identity.
+    fn has_verified_second_address(&self, node: usize, name: usize) -> bool {
+        let tls = &self.nodes[node].tls;
+        let second = self.server_at(node, name, Address::Second);
+        self.arbiters[self.nodes[node].arbiter(name)].tls == Unsupported
+            && second.is_some_and(|server| {
+                tls.verified.contains(&server) && tls.taken_for_arbiter.contains(&server)
+            })
+    }
+
     pub(crate) fn keeps_node_out(&self) -> bool {
-        let mut running = self.nodes.iter().filter(|node| node.runs());
-        running.any(|node| {
-            let mut servers = node.list.iter().map(|&name| node.arbiter(name));
-            servers.any(|server| self.is_kept_out(node, server))
+        let nodes = self.nodes.iter().enumerate();
+        let mut running = nodes.filter(|(_, node)| node.runs() && node.tls.has_started);
+        running.any(|(index, node)| {
+            node.list.iter().any(|&name| {
+                self.is_kept_out(node, node.arbiter(name))
+                    || self.has_verified_second_address(index, name)
+            })
         })
+    }
+
+    /// Records the servers of an agreement that our qdevice stores.
+    pub(crate) fn note_agreed_servers(&mut self, node: usize, agreement: &Agreement) {
+        for (server, arbiter) in self.arbiters.iter().enumerate() {
+            let identity = arbiter.identity.map(ServerIdentity::Known);
+            let mut agreed = agreement.sets.iter().flatten();
+            if agreed.any(|agreed| Some(agreed.id) == identity) {
+                self.nodes[node].tls.taken_for_arbiter.insert(server);
+            }
+        }
     }
 
     /// Records a message that our qdevice is about to handle.
@@ -116,8 +153,13 @@ impl World {
             Message::PreInitReply(reply) => {
                 tls.has_met_mismatch = tls.is_mismatch(link.server, reply.tls.unwrap_or_default());
             }
-            Message::InitReply(reply) if reply.error == Some(0) && link.has_tls && can_store => {
-                tls.verified.insert(link.server);
+            Message::InitReply(reply) if reply.error == Some(0) => {
+                if link.has_tls && can_store {
+                    tls.verified.insert(link.server);
+                }
+                if !std::mem::replace(&mut tls.has_been_admitted, true) {
+                    tls.taken_for_arbiter.insert(link.server);
+                }
             }
             _ => {}
         }

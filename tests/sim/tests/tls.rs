@@ -5,7 +5,7 @@
 use libqdevice::base::Algorithm;
 use libqdevice::base::TlsSupport::{self, Required, Supported, Unsupported};
 use sim::FaultKind::{
-    Crash, CrashServer, CutFirstAddress, EndDevice, Forget, NodeTls, Renumber, RestartServer,
+    Crash, CrashServer, CutFirstAddress, EndDevice, Forget, NodeTls, Only, Renumber, RestartServer,
     ServerTls,
 };
 use sim::{
@@ -218,4 +218,27 @@ fn tls_of_other_arbiter_is_not_remembered() {
         ..plan("on", Unsupported, &[(20_000, 40_000, CutFirstAddress(1))])
     };
     assert!(logs(&recovers(&plan, &[1, 2]), "sends StartTls"));
+}
+
+/// The same, but node 2 restarts while its name leads to the other arbiter, or all nodes agree on
+/// that one.
+#[test]
+fn tls_is_remembered_for_all_addresses_of_a_name() {
+    let restarts = vec![
+        (20_000, 40_000, CutFirstAddress(1)),
+        (40_000, 1_000, EndDevice(1)),
+    ];
+    let agrees = vec![
+        (20_000, 10_000, Only(vec![0], Box::new(RestartServer))),
+        (50_000, 1_000, EndDevice(1)),
+    ];
+    for steps in [restarts, agrees] {
+        let plan = Plan {
+            second_address: Some(SecondAddress::OtherServer(Supported)),
+            ..plan("on", Unsupported, &steps)
+        };
+        let outcome = run(&plan);
+        assert_eq!(outcome.skipped, Some(Skip::TlsDiffers), "{plan}");
+        assert!(logs(&outcome, "has used this arbiter with TLS"), "{plan}");
+    }
 }
