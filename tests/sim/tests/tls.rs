@@ -220,8 +220,8 @@ fn tls_of_other_arbiter_is_not_remembered() {
     assert!(logs(&recovers(&plan, &[1, 2]), "sends StartTls"));
 }
 
-/// The same, but node 2 restarts while its name leads to the other arbiter, or all nodes agree on
-/// that one.
+/// Node 2 restarts while the name of an arbiter without TLS leads it to another one that has TLS,
+/// or all nodes agree on that other arbiter.
 #[test]
 fn tls_is_remembered_for_all_addresses_of_a_name() {
     let restarts = vec![
