@@ -188,5 +188,34 @@ until grep -q '"addresses"' "$stored"; do sleep 0.1; done
 cp "$stored" "$folder/agreement-with-addresses.json"
 kill "$device"
 wait "$device"
+# shellcheck disable=SC2086 # This is a list.
 kill $started
 wait
+
+# A node with TLS and host names uses the arbiter, which is then backed up with all its settings.
+sed -i 's/loopback/demo/; s/host: .*/host: 127.0.0.1\n            tls: required/; s/ring0_addr: .*/ring0_addr: db1/' /etc/corosync/corosync.conf
+echo '192.0.2.1 db1' > "$work/hosts"
+mount --bind "$work/hosts" /etc/hosts
+rm "$stored"
+echo 'COROSYNC_QNETD_OPTIONS="-m 100"' > /etc/default/corosync-qnetd
+echo 'to=root@example.org' > /etc/corosync/qdevice-mail.conf
+"$programs/corosync-qnetd" -f &
+started=$!
+corosync -f &
+started="$started $!"
+until tool -s && corosync-quorumtool -l; do sleep 0.1; done
+"$programs/corosync-qdevice" -f -S "lock_file=$work/lock,local_socket_file=$work/socket" &
+device=$!
+until grep -qs '"verified"' "$stored"; do sleep 0.1; done
+until grep -qs '"requires_tls":true' /var/lib/corosync-qnetd/state.clusters; do sleep 0.1; done
+tool backup "$folder/backup-with-settings.tar"
+kill "$device"
+wait "$device"
+# shellcheck disable=SC2086 # This is a list.
+kill $started
+wait
+cp "$stored" "$folder/verified-servers.json"
+cp /var/lib/corosync/qdevice-servers.history "$folder/servers.history"
+for extension in backup clusters history; do
+    cp "/var/lib/corosync-qnetd/state.$extension" "$folder"
+done

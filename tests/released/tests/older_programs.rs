@@ -113,9 +113,7 @@ fn run_tool(program: &Path, (name, options): (&str, &[&str]), socket: &Path) -> 
         }
         ((*words).to_owned(), text)
     };
-    // The latest release spells it `-s --table`.
-    let exists = |words: &&&str| program == Path::new(TODAY) || **words != "status --table";
-    options.iter().filter(exists).map(run).collect()
+    options.iter().map(run).collect()
 }
 
 /// Answers like a daemon of a release.

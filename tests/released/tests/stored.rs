@@ -8,7 +8,7 @@ use e2e::stage::{Programs, Testbed};
 use libqdevice::base::{ClusterName, NodeId, NodeList, RingId, Time, Vote};
 use libqdevice::client::{CmapSnapshot, LastServers, LeftVote};
 use libqdevice::report::{HealthLevel, Moment, Severity};
-use libqdevice::server::{Action, Event, Memory, PeerId, Server, ServerConfig};
+use libqdevice::server::{Action, Event, Memory, PeerId, Server, ServerConfig, StoredRegistry};
 use libqdevice::wire::{Init, Message, NodeListKind, NodeListReport, PreInit};
 use qdevice_health::checks::worst;
 use qdevice_health::events::{
@@ -16,6 +16,7 @@ use qdevice_health::events::{
 };
 use qdevice_pki::certs::{JoinToken, OpenTokens, Side, read_deny_list};
 use qdevice_pki::{Env, ServerCertificates};
+use qdevice_system::history::{HistoryFile, MISSED};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -26,9 +27,9 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use test_support::namespaces::{IsolatedTest, empty};
 
-const RELEASES: [&str; 12] = [
+const RELEASES: [&str; 13] = [
     "73f043d", "018da59", "d4d93e5", "a94682bf", "ad34e399", "bb01112e", "a4aa5cca", "45ca95d3",
-    "a67c8df8", "255d37d6", "473d8b96", "0130039a",
+    "a67c8df8", "255d37d6", "473d8b96", "0130039a", "e874f387",
 ];
 
 fn path(release: &str, name: &str) -> PathBuf {
@@ -95,7 +96,12 @@ fn single_node_keeps_vote_when_server_is_updated() {
             .or_saved("boot", Time::from_millis(saved_at));
         let now = Time::from_millis(saved_at + 1_000);
         for (memory, gets_vote) in [(Some(memory), true), (None, false)] {
-            let mut server = Server::new(ServerConfig::default());
+            // Since 4.0.0-rc.11, an arbiter with `-s off` has the identity of its database.
+            let identity = json(&text)["identity"].as_u64().filter(|it| *it != 0);
+            let mut server = Server::new(ServerConfig {
+                identity,
+                ..ServerConfig::default()
+            });
             server.restore(now, memory);
             let votes = votes_of_single_node(&mut server, now);
             assert_eq!(
@@ -309,6 +315,82 @@ fn updated_node_counts_agreed_arbiters() {
             let counted = &status["agreement"]["servers"];
             assert_eq!(*counted, Value::from(arbiters), "{name}: {status}");
         }
+    }
+}
+
+/// The cluster `demo` has `tls: required`, and its ring addresses include a host name.
+#[test]
+fn known_clusters_keep_their_tls_setting() {
+    for release in &RELEASES[12..] {
+        let stored = StoredRegistry::from_text(read(release, "state.clusters").as_bytes()).unwrap();
+        assert_eq!(stored.names(), ["demo".into(), "loopback".into()]);
+        let rewritten = serde_json::to_value(stored).unwrap();
+        assert_eq!(rewritten["clusters"][0]["requires_tls"], true);
+        assert_eq!(rewritten["clusters"][1]["is_anonymous"], true);
+    }
+}
+
+#[test]
+fn verified_arbiters_are_written_as_before() {
+    for release in &RELEASES[12..] {
+        let text = read(release, "verified-servers.json");
+        let servers = LastServers::from_text(text.as_bytes(), &"demo".into()).unwrap();
+        assert!(servers.verified().contains("127.0.0.1"));
+        assert_eq!(servers.to_text(), text);
+    }
+}
+
+#[test]
+fn every_line_of_a_history_is_read() {
+    for release in &RELEASES[12..] {
+        for (name, source) in [("state", Source::Qnetd), ("servers", Source::Qdevice)] {
+            let beside = path(release, &format!("{name}.json"));
+            let file = HistoryFile::beside(beside.to_str().unwrap(), source).unwrap();
+            let mut events = 0;
+            file.read(|head, _| events += usize::from(head.event != MISSED))
+                .unwrap();
+            let lines = read(release, &format!("{name}.history")).lines().count();
+            assert_eq!(events, lines - 1, "{release}: {name}");
+        }
+    }
+}
+
+#[test]
+fn backup_with_settings_is_restored_whole() {
+    let test = IsolatedTest {
+        options: &["--net"],
+        programs: &[],
+    };
+    if !test.is_inside("backup_with_settings_is_restored_whole") {
+        return;
+    }
+    let tool = |args: &[&str]| {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_released"));
+        let output = command.arg("qnetd-tool").args(args).output().unwrap();
+        String::from_utf8([output.stdout, output.stderr].concat()).unwrap()
+    };
+    for release in &RELEASES[12..] {
+        empty(&["/run", "/var/lib", "/etc/corosync", "/etc/default"]);
+        fs::create_dir("/etc/corosync/qnetd").unwrap();
+        fs::create_dir("/var/lib/corosync-qnetd").unwrap();
+        let backup = path(release, "backup-with-settings.tar");
+        let said = tool(&["restore", backup.to_str().unwrap(), "--yes"]);
+        for (file, part) in [
+            ("/etc/default/corosync-qnetd", "-m 100"),
+            ("/etc/corosync/qnetd/hooks.d/mail", "corosync-hook: mail"),
+            ("/etc/corosync/qdevice-mail.conf", "root@example.org"),
+            ("/var/lib/corosync-qnetd/state.clusters", "demo"),
+        ] {
+            let text = fs::read_to_string(file).unwrap_or_else(|_| panic!("no {file}: {said}"));
+            assert!(text.contains(part), "{file}: {text}");
+        }
+
+        // The record of that backup shows that it lacks a later revocation.
+        let record = path(release, "state.backup");
+        fs::copy(record, "/var/lib/corosync-qnetd/state.backup").unwrap();
+        assert!(!tool(&["doctor", "--json"]).contains("backup-outdated"));
+        tool(&["certs", "revoke", "demo", "--yes"]);
+        assert!(tool(&["doctor", "--json"]).contains("backup-outdated"));
     }
 }
 
