@@ -3,7 +3,7 @@
 use crate::installed::Installed;
 use anyhow::Result;
 use libqdevice::base::{ClusterName, NodeId, NodeName};
-use libqdevice::report::{ClusterList, ClusterReport, Heading, Moment, ServerReport};
+use libqdevice::report::{ClusterList, ClusterReport, Heading, Moment, RefusedCopy, ServerReport};
 use qdevice_cli::cli::Context;
 use qdevice_cli::screen::Screen;
 use qdevice_cli::table::table;
@@ -34,6 +34,9 @@ struct KnownCluster {
     last_seen_ms: Option<Moment>,
     /// The configured nodes of a connected cluster.
     nodes: Vec<KnownNode>,
+    /// As in `nodes --json`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    refused_copy: Option<RefusedCopy>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
@@ -113,17 +116,18 @@ impl Report {
                 states.entry(name).or_insert(ClusterState::Enrolled);
             }
         }
-        let mut nodes = BTreeMap::new();
+        let mut reports = BTreeMap::new();
         for cluster in connected {
             let name = cluster.cluster_name().to_string();
             states.insert(name.clone(), ClusterState::Connected);
             last_seen.insert(name.clone(), heading.at_ms);
-            nodes.insert(name, nodes_of(&cluster));
+            reports.insert(name, cluster);
         }
         let clusters = states.into_iter().map(|(name, state)| KnownCluster {
             state,
             last_seen_ms: last_seen.remove(&name),
-            nodes: nodes.remove(&name).unwrap_or_default(),
+            nodes: reports.get(&name).map(nodes_of).unwrap_or_default(),
+            refused_copy: reports.remove(&name).and_then(|it| it.refused_copy),
             name,
         });
         Ok(Self {
@@ -193,6 +197,7 @@ fn nodes_of(cluster: &ClusterReport) -> Vec<KnownNode> {
 impl KnownCluster {
     fn row(&self) -> Vec<String> {
         let state = match self.state {
+            ClusterState::Connected if self.refused_copy.is_some() => "connected, COPY REFUSED",
             ClusterState::Connected => "connected",
             ClusterState::ShutDown => "shut down",
             ClusterState::Lost => "lost",

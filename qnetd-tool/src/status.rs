@@ -300,8 +300,20 @@ impl<'a> Summary<'a> {
         filled.join("\n")
     }
 
-    /// Returns a line about the lost clusters, and one about the connected ones.
+    /// Returns a line about each cluster with a copy, and those about the quorum.
     fn headline(&self) -> Vec<(Severity, String)> {
+        let copied = self.clusters.iter().map(|cluster| cluster.report);
+        let copied = copied.filter(|report| report.refused_copy.is_some());
+        let of_copies = copied.take(MAX_FINDINGS).map(|report| {
+            let name = report.name.escape_debug();
+            let line = format!("This arbiter REFUSES a second cluster named \"{name}\".");
+            (Severity::Error, line)
+        });
+        of_copies.chain(self.quorum_lines()).collect()
+    }
+
+    /// Returns a line about the lost clusters, and one about the connected ones.
+    fn quorum_lines(&self) -> Vec<(Severity, String)> {
         let worst = self.clusters.first();
         let severity = worst.map_or(Severity::Ok, Cluster::severity);
         let of_connected = (severity, self.verdict());

@@ -33,7 +33,7 @@ impl NodeProfile {
     }
 }
 
-/// Ring addresses of all configured nodes of a cluster, as IP addresses or host names.
+/// IP addresses of the links of all configured nodes of a cluster, as corosync has resolved them.
 ///
 /// The list is one sorted text with spaces between the addresses, so it is cheap to clone.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
@@ -41,10 +41,15 @@ impl NodeProfile {
 pub struct RingAddresses(Arc<str>);
 
 impl RingAddresses {
-    /// Creates a list in which equal addresses have the same spelling. A client may send anything,
-    /// so the list is cut to a fixed size.
-    pub fn new<'a>(addresses: impl IntoIterator<Item = &'a str>) -> Self {
-        let sorted: BTreeSet<String> = addresses.into_iter().filter_map(canonical).collect();
+    /// Creates a list without loopback addresses, because every machine has those. A client may
+    /// send anything, so the list is cut to a fixed size.
+    pub fn new(addresses: impl IntoIterator<Item = IpAddr>) -> Self {
+        let sorted: BTreeSet<String> = addresses
+            .into_iter()
+            .map(|address| address.to_canonical())
+            .filter(|address| !address.is_loopback() && !address.is_unspecified())
+            .map(|address| address.to_string())
+            .collect();
         let kept: Vec<String> = sorted.into_iter().take(MAX_ADDRESSES).collect();
         Self(kept.join(" ").into())
     }
@@ -57,31 +62,31 @@ impl RingAddresses {
         self.0.is_empty()
     }
 
-    /// Whether at least one address is in both lists.
-    pub fn overlaps(&self, other: &Self) -> bool {
-        let own: BTreeSet<&str> = self.0.split_whitespace().collect();
-        let mut others = other.0.split_whitespace();
-        others.any(|address| own.contains(address))
+    pub fn iter(&self) -> impl Iterator<Item = &str> {
+        self.0.split_whitespace()
+    }
+
+    pub fn contains(&self, address: IpAddr) -> bool {
+        self.iter().any(|own| own.parse() == Ok(address))
+    }
+
+    /// Whether both lists have addresses, but none in common.
+    pub fn are_all_different(&self, other: &Self) -> bool {
+        let own: BTreeSet<&str> = self.iter().collect();
+        !self.is_empty() && !other.is_empty() && !other.iter().any(|one| own.contains(one))
     }
 }
 
 impl From<String> for RingAddresses {
+    /// Returns an empty list if the text has a host name, as lists of 4.0.0-rc.11 can. Such a list
+    /// lacks the addresses of some nodes, so it cannot show that a client is a copy.
     fn from(text: String) -> Self {
-        Self::new(text.split_whitespace().take(MAX_ADDRESSES))
+        let words = text.split_whitespace().take(MAX_ADDRESSES);
+        match words.map(str::parse).collect::<Result<Vec<IpAddr>, _>>() {
+            Ok(addresses) => Self::new(addresses),
+            Err(_) => Self::default(),
+        }
     }
-}
-
-/// Returns the spelling under which an address is compared. Returns `None` for `127.0.0.1` and
-/// `::1`, which corosync uses on any machine while its interface is down.
-fn canonical(address: &str) -> Option<String> {
-    let spelling = if let Ok(ip) = address.parse::<IpAddr>() {
-        ip.to_string()
-    } else {
-        let name = NodeName::new(address.trim_end_matches('.').as_bytes());
-        name.as_str().to_ascii_lowercase()
-    };
-    let is_specific = !["", "127.0.0.1", "::1"].contains(&spelling.as_str());
-    is_specific.then_some(spelling)
 }
 
 /// Enough for 32 nodes with two links. Longer lists still overlap after they have been cut.
@@ -96,31 +101,36 @@ mod tests {
     }
 
     #[test]
-    fn one_common_address_is_an_overlap() {
-        assert!(list("192.0.2.1 192.0.2.2").overlaps(&list("192.0.2.2 192.0.2.3")));
-        assert!(!list("192.0.2.1 192.0.2.2").overlaps(&list("192.0.2.11 192.0.2.21")));
-        assert!(!list("").overlaps(&list("")));
+    fn lists_differ_only_without_common_address() {
+        let real = list("192.0.2.1 192.0.2.2");
+        assert!(real.are_all_different(&list("192.0.2.11 192.0.2.21")));
+        assert!(!real.are_all_different(&list("192.0.2.2 192.0.2.3")));
+        assert!(!real.are_all_different(&list("")));
+        assert!(!list("").are_all_different(&real));
     }
 
     #[test]
     fn spelling_does_not_matter() {
         assert_eq!(
-            list("DB1.Example. 2001:DB8:0::1"),
-            list("2001:db8::1 db1.example")
+            list("::ffff:192.0.2.1 2001:DB8:0::1"),
+            list("2001:db8::1 192.0.2.1")
         );
     }
 
     #[test]
-    fn omits_address_of_interface_that_is_down() {
-        assert!(list("127.0.0.1 ::1").is_empty());
+    fn list_with_host_name_is_unknown() {
+        assert!(list("192.0.2.1 db1 db2").is_empty());
     }
 
     #[test]
-    fn limits_size_and_characters() {
-        let names: Vec<String> = (0..1000).map(|n| format!("{n}\x1b{:0999}", 0)).collect();
-        let addresses = RingAddresses::new(names.iter().map(String::as_str));
-        assert_eq!(addresses.as_str().len(), 64 * 65 - 1);
-        assert!(!addresses.as_str().contains('\x1b'));
+    fn omits_addresses_that_every_machine_has() {
+        assert!(list("127.0.0.1 127.0.1.1 ::1 0.0.0.0").is_empty());
+    }
+
+    #[test]
+    fn limits_size() {
+        let addresses = RingAddresses::new((0..=255).map(|n| [192, 0, 2, n].into()));
+        assert_eq!(addresses.iter().count(), 64);
         assert_eq!(list(addresses.as_str()), addresses);
     }
 }

@@ -37,7 +37,8 @@ pub use history_gap::HistoryGap;
 pub use hooks::{HookReport, HookRun, HooksReport};
 pub use quorum::{QuorumView, VoterReport};
 pub use server::{
-    Certificate, Clients, ClusterList, ClusterReport, ConfiguredNode, Counts, Disconnects, Failure,
-    HeuristicsResults, NodeReport, ServerReport, VotesSent, WaitsFor,
+    Certificate, Clients, ClusterAddresses, ClusterList, ClusterReport, ConfiguredNode, Counts,
+    Disconnects, Failure, HeuristicsResults, NodeReport, RefusedCopy, ServerReport, VotesSent,
+    WaitsFor,
 };
 pub use take_over::{NoTakeOver, check_take_over};

@@ -132,8 +132,29 @@ pub struct ClusterReport {
     /// Sequence number of the latest decision; 0 if none is stored.
     pub last_decision: u64,
     pub counts: Counts,
+    /// A second cluster that keeps trying to connect with the certificate of this one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub refused_copy: Option<RefusedCopy>,
     /// Connected nodes, ordered by id.
     pub nodes: Vec<NodeReport>,
+}
+
+/// Two clusters with one name and its certificate. The server cannot know which is the copy.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct RefusedCopy {
+    pub connected: ClusterAddresses,
+    pub refused: ClusterAddresses,
+}
+
+/// IP addresses by which an administrator can recognise a cluster.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct ClusterAddresses {
+    /// Addresses from which its nodes connect to the server.
+    pub hosts: BTreeSet<String>,
+    /// Addresses of its ring. Empty if no node has sent them.
+    pub ring: BTreeSet<String>,
 }
 
 /// Disconnected node that may still cast the vote.

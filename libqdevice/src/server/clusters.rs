@@ -44,7 +44,7 @@ impl Clusters {
         if let Some(cluster) = self.named(name) {
             cluster.check(candidate)?;
         }
-        let id = if let Some(&id) = self.by_name.get(name) {
+        let id = if let Some(id) = self.id_of(name) {
             id
         } else {
             self.insert(Cluster::new(name.clone(), candidate, guards, turn))
@@ -113,8 +113,12 @@ impl Clusters {
         self.by_id.get(&id).map(Box::as_ref)
     }
 
+    pub(super) fn id_of(&self, name: &ClusterName) -> Option<ClusterId> {
+        self.by_name.get(name).copied()
+    }
+
     pub(super) fn named(&self, name: &ClusterName) -> Option<&Cluster> {
-        self.get(*self.by_name.get(name)?)
+        self.get(self.id_of(name)?)
     }
 
     /// Returns the clusters in order of creation.

@@ -3,7 +3,7 @@ use crate::base::{ClusterName, Fingerprint, NodeId};
 use crate::wire::{Malformed, Message, SendFault};
 use std::collections::BTreeSet;
 
-/// Connection number, assigned by the driver and never reused.
+/// Connection number. The driver assigns the numbers in ascending order, and never reuses one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct PeerId(pub u64);
 

@@ -44,8 +44,9 @@ pub use refusal::{Cause, Refusal};
 pub use registry::StoredRegistry;
 pub use settings::QnetdSettings;
 
-use crate::base::{ClusterName, Diagnostic, NodeId, Time};
+use crate::base::{ClusterName, Diagnostic, NodeId, Time, TlsSupport};
 use crate::vote::Grant;
+use crate::wire::PreInit;
 use context::Turn;
 use diagnostics::ServerHistory;
 use registry::Registry;
@@ -116,6 +117,16 @@ impl Server {
             .into_iter()
             .map(|(node, holder)| (node, holder.grant.clone()))
             .collect()
+    }
+
+    /// Whether the client that has sent this PREINIT is likely to continue without TLS. A C node
+    /// does not say so, and is judged by the earlier connections of its cluster.
+    pub fn expects_plain_text(&self, request: &PreInit) -> bool {
+        match (request.tls, &request.cluster) {
+            (Some(tls), _) => tls == TlsSupport::Unsupported,
+            (None, Some(name)) => self.parts.registry.has_unverified_node(name),
+            (None, None) => false,
+        }
     }
 
     /// Returns the maximum number of clients. `None` without a limit.

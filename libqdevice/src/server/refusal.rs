@@ -40,8 +40,15 @@ pub enum Refusal {
     /// Another node of the cluster uses the node id, or the client is already admitted.
     #[error("Received init message contains node id which is duplicate of other node in cluster")]
     DuplicateNodeId,
+    /// The ring has shown that another connection belongs to the real node.
     #[error(
-        "The client has no certificate, but a node with a certificate for this cluster is connected"
+        "Another connection with the same node id is in the ring of the other nodes, and this one \
+         is not"
+    )]
+    IdOfRingMember,
+    #[error(
+        "The client has no certificate, and is not known as a member of the connected cluster that \
+         has one"
     )]
     CertificateInUse,
     #[error(
@@ -77,7 +84,7 @@ impl Refusal {
             }
             Self::TieBreakerDiffers => ReplyErrorCode::TieBreakerDiffers,
             Self::AlgorithmDiffers => ReplyErrorCode::AlgorithmDiffers,
-            Self::DuplicateNodeId => ReplyErrorCode::DuplicateNodeId,
+            Self::DuplicateNodeId | Self::IdOfRingMember => ReplyErrorCode::DuplicateNodeId,
             Self::CertificateInUse => ReplyErrorCode::CertificateInUse,
             Self::ClusterRequiresTls => ReplyErrorCode::ClusterRequiresTls,
             Self::OtherAddresses | Self::KnownAddressesFirst => ReplyErrorCode::OtherAddresses,

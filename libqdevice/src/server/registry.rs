@@ -4,16 +4,18 @@
 //! A refusal keeps a client from the vote, and a displaced client is a lost node to the guard. That
 //! is only safe for a client whose vote expires, hence [`Candidate::keeps_vote_alone`].
 
-use super::cluster::{Candidate, Cluster, Session};
+use super::cluster::{Candidate, Cluster, MAX_NODES, Session};
 use super::{Refusal, ServerConfig};
 use crate::base::{
-    ClusterName, Diagnostic, Millis, Protection, RingAddresses, StoredFault, Time, TlsSupport,
+    Change, ClusterName, Diagnostic, Millis, NodeId, RingAddresses, StoredFault, Time, TlsSupport,
     parse_stored,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 
-/// Facts about the clusters that have used this server. Clusters of C nodes have no entry.
+/// Facts about the clusters that have used this server. Clusters of C nodes have an entry only if
+/// the server verifies certificates.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
 pub(super) struct Registry {
     entries: BTreeMap<ClusterName, Entry>,
@@ -33,12 +35,33 @@ struct Entry {
     /// Whether the nodes know this server as one without an identity, because they first met it
     /// with `-s off`.
     is_anonymous: bool,
+    /// Last admission of each node id, oldest first. A displaced client is removed.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    nodes: Vec<Origin>,
+}
+
+/// Where a node has connected from, and whether it had the certificate.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
+struct Origin {
+    id: NodeId,
+    host: IpAddr,
+    is_verified: bool,
+}
+
+impl Origin {
+    fn of(candidate: &Candidate<'_>) -> Option<Self> {
+        Some(Self {
+            id: candidate.node,
+            host: candidate.host()?,
+            is_verified: candidate.is_verified(),
+        })
+    }
 }
 
 impl Registry {
     /// Checks whether a client may use the name of a cluster, whose connected nodes are `cluster`.
     ///
-    /// If a verified client passes, the caller must disconnect those that it displaces.
+    /// If a client passes, the caller must disconnect those that it displaces.
     ///
     /// # Errors
     ///
@@ -51,34 +74,42 @@ impl Registry {
         now: Time,
         config: &ServerConfig,
     ) -> Result<(), Refusal> {
-        let is_verified = candidate.protection == Protection::Verified;
+        let is_verified = candidate.is_verified();
         let entry = self.entries.get(name);
-        if !is_verified && cluster.is_some_and(|it| it.excludes_unverified(candidate)) {
-            return Err(Refusal::CertificateInUse);
+        let last = entry.and_then(|it| it.nodes.iter().find(|one| one.id == candidate.node));
+        let is_real = cluster.is_some_and(|cluster| is_ring_member(cluster, candidate, last));
+        if let (false, Some(cluster)) = (is_verified, cluster) {
+            // In a split, no node can vouch for one that has always worked without a certificate.
+            let is_returning = last.is_some_and(|last| Some(*last) == Origin::of(candidate));
+            if cluster.is_verified() && !(is_real || is_returning || cluster.must_admit(candidate))
+            {
+                return Err(Refusal::CertificateInUse);
+            }
         }
         if !is_verified && config.verifies() && entry.is_some_and(|entry| entry.requires_tls) {
             return Err(Refusal::ClusterRequiresTls);
         }
-        let Some(own) = candidate.ring_addresses() else {
+        let (Some(own), false) = (candidate.ring_addresses(), is_real) else {
             return Ok(());
         };
-        // The statements of unverified clients never hold up a verified node.
-        let peers = cluster.filter(|cluster| cluster.is_verified() == is_verified);
-        let mut lists = sessions(peers)
+        // The statements of unverified clients count only where nobody has a certificate.
+        let needs_certificate = is_verified || cluster.is_some_and(Cluster::is_verified);
+        let mut lists = sessions(cluster)
+            .filter(|session| session.is_verified() == needs_certificate)
             .filter_map(Session::ring_addresses)
             .peekable();
         if lists.peek().is_some() {
-            if lists.any(|list| list.overlaps(own)) {
-                return Ok(());
+            if lists.all(|list| list.are_all_different(own)) {
+                return Err(Refusal::OtherAddresses);
             }
-            return Err(Refusal::OtherAddresses);
+            return Ok(());
         }
         let is_stranger = entry.is_some_and(|entry| {
-            (entry.is_verified || !is_verified)
-                && !entry.addresses.is_empty()
-                && !entry.addresses.overlaps(own)
+            (entry.is_verified || !is_verified) && entry.addresses.are_all_different(own)
         });
-        if is_stranger {
+        // A node that has moved connects from a new host, so the ring alone must do here.
+        let voucher = cluster.and_then(|it| it.vouchers(candidate.node, candidate.ring).next());
+        if is_stranger && voucher.is_none() {
             // The wait begins with this attempt, because an outage of the server's network keeps a
             // copy away for just as long as the original.
             let since = *self.challenged_at.entry(name.clone()).or_insert(now);
@@ -90,8 +121,13 @@ impl Registry {
     }
 
     /// Records the statements of a cluster's nodes, after `latest` has been admitted or has sent a
-    /// new profile.
-    pub(super) fn learn(&mut self, cluster: &Cluster, latest: &Session, config: &ServerConfig) {
+    /// new profile. Returns the old and the new ring addresses if they have changed.
+    pub(super) fn learn(
+        &mut self,
+        cluster: &Cluster,
+        latest: &Session,
+        config: &ServerConfig,
+    ) -> Option<Change<RingAddresses>> {
         let name = cluster.name();
         let is_verified = cluster.is_verified();
         let old = self.entries.get(name);
@@ -100,8 +136,9 @@ impl Registry {
         } else {
             MAX_UNVERIFIED_ENTRIES
         };
-        if old.is_none() && (!latest.is_extended() || self.entries.len() >= limit) {
-            return;
+        let needs_entry = latest.is_extended() || config.verifies();
+        if old.is_none() && (!needs_entry || self.entries.len() >= limit) {
+            return None;
         }
         let mut new = old.cloned().unwrap_or_default();
         new.is_anonymous = self.is_anonymous(name, config);
@@ -111,8 +148,15 @@ impl Registry {
         } else if latest.profile().is_some() {
             new.requires_tls &= reports_required_tls(cluster);
         }
-        if let Some(addresses) = latest.ring_addresses() {
-            new.addresses = addresses.clone();
+        let mut change = None;
+        if let (Some(addresses), true) =
+            (latest.ring_addresses(), latest.is_verified() == is_verified)
+        {
+            let old = std::mem::replace(&mut new.addresses, addresses.clone());
+            if !old.is_empty() && old != *addresses {
+                let new = addresses.clone();
+                change = Some(Change { old, new });
+            }
             new.is_verified = is_verified;
             self.challenged_at.remove(name);
         }
@@ -120,6 +164,37 @@ impl Registry {
             self.entries.insert(name.clone(), new);
             *self.is_changed = true;
         }
+        change
+    }
+
+    /// Records where an admitted client has connected from.
+    pub(super) fn on_admitted(&mut self, name: &ClusterName, candidate: &Candidate<'_>) {
+        let (Some(entry), Some(origin)) = (self.entries.get_mut(name), Origin::of(candidate))
+        else {
+            return;
+        };
+        if !entry.nodes.contains(&origin) {
+            entry.nodes.retain(|one| one.id != origin.id);
+            if entry.nodes.len() >= MAX_NODES {
+                entry.nodes.remove(0);
+            }
+            entry.nodes.push(origin);
+            *self.is_changed = true;
+        }
+    }
+
+    /// Forgets where a displaced client has connected from, so that it needs a node to vouch for it.
+    pub(super) fn on_displaced(&mut self, name: &ClusterName, node: NodeId) {
+        if let Some(entry) = self.entries.get_mut(name) {
+            entry.nodes.retain(|one| one.id != node);
+            *self.is_changed = true;
+        }
+    }
+
+    /// Whether a node of a cluster has last connected without the certificate.
+    pub(super) fn has_unverified_node(&self, name: &ClusterName) -> bool {
+        let entry = self.entries.get(name);
+        entry.is_some_and(|entry| entry.nodes.iter().any(|one| !one.is_verified))
     }
 
     /// Records `tls: required` once all nodes are connected with the certificate. Until then, a
@@ -198,6 +273,22 @@ impl Registry {
     }
 }
 
+/// Whether a connected node vouches for a client, and the client's host fits. `last` is the last
+/// admission with its node id.
+///
+/// The ring alone is not enough, because ring ids are small counters. Anybody can guess one, and
+/// two clusters with a similar history can have the same.
+fn is_ring_member(cluster: &Cluster, candidate: &Candidate<'_>, last: Option<&Origin>) -> bool {
+    let host = candidate.host();
+    let is_same_host = last.is_none_or(|last| Some(last.host) == host);
+    cluster
+        .vouchers(candidate.node, candidate.ring)
+        .any(|voucher| {
+            let known = voucher.ring_addresses().zip(host);
+            is_same_host || known.is_some_and(|(addresses, host)| addresses.contains(host))
+        })
+}
+
 fn sessions(cluster: Option<&Cluster>) -> impl Iterator<Item = &Session> {
     let all = cluster.into_iter().flat_map(Cluster::sessions);
     all.map(|(_, session)| session)
@@ -253,13 +344,15 @@ impl StoredRegistry {
         self.clusters.iter().map(StoredEntry::cluster).collect()
     }
 
-    /// Drops the facts about TLS settings, which may have changed by the time of a restore. An
-    /// outdated one would cost the real cluster its vote, and the nodes report theirs again.
+    /// Drops the facts about TLS settings and hosts, which may have changed by the time of a
+    /// restore. An outdated one would cost the real cluster its vote, and the nodes report theirs
+    /// again.
     #[must_use]
     pub fn for_backup(mut self) -> Self {
         self.clusters.retain(|stored| !stored.entry.is_anonymous);
         for stored in &mut self.clusters {
             stored.entry.requires_tls = false;
+            stored.entry.nodes.clear();
         }
         self
     }

@@ -8,7 +8,7 @@ use qdevice_cli::words;
 use qdevice_health::checks::{Finding, worst};
 use qdevice_health::fix::by_hand;
 use qdevice_health::judgement::{
-    ClusterDiagnosis, RENAME_CLUSTER, apart_fix, rename_otherwise, same_on_all_nodes,
+    ClusterDiagnosis, RENAME_CLUSTER, apart_fix, copy_finding, rename_otherwise, same_on_all_nodes,
 };
 use qdevice_system::address::unmapped;
 use std::collections::BTreeMap;
@@ -44,7 +44,8 @@ pub(super) fn problems(cluster: &ClusterReport, verdict: &Verdict) -> Vec<Findin
         Some(cause) => vec![cause],
         None => absent_nodes(cluster, &found),
     };
-    let mut findings: Vec<Finding> = split(cluster, &found).into_iter().chain(absent).collect();
+    let urgent = [copy_finding(cluster), split(cluster, &found)];
+    let mut findings: Vec<Finding> = urgent.into_iter().flatten().chain(absent).collect();
     let name = cluster.name.escape_debug();
     let ask_node = "run corosync-qdevice-tool doctor on one of its nodes";
     if found.lacks_quorum && worst(&findings) != Severity::Error {

@@ -16,7 +16,10 @@ fn init<S: Read + Write>(client: &mut Client<S>, tls: TlsSupport) -> InitReply {
         .unwrap();
     let request = Init {
         supported_options: Some(vec![OptType::Lease.number(), OptType::ServerId.number()]),
-        profile: Some(NodeProfile::new(tls, RingAddresses::new(["192.0.2.1"]))),
+        profile: Some(NodeProfile::new(
+            tls,
+            RingAddresses::new([[192, 0, 2, 1].into()]),
+        )),
         ..Init::ffsplit(2, NodeId(1), RingId::new(1, 4))
     };
     let Some(Message::InitReply(reply)) = client.ask(&Message::Init(request)) else {

@@ -118,6 +118,10 @@ fn events(turn: usize) -> Vec<Event> {
             about: AboutNode::default(),
         }),
         of_node(EventKind::QuorumReported { quorum }),
+        of_cluster(EventKind::AddressesChanged {
+            old_addresses: vec![text()],
+            new_addresses: vec![text()],
+        }),
         changed(heuristics, EventKind::HeuristicsChanged),
         because(word(RejectReason::TABLE, turn), explained(rejected)),
         EventKind::ServerConnected {

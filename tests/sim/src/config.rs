@@ -1,6 +1,7 @@
 //! Configuration of the simulated nodes.
 
 use crate::file::id_of;
+use crate::node_file::RingFile;
 use crate::plan::{Plan, RENAMED};
 use libqdevice::base::{Handover, TieBreaker};
 use libqdevice::client::{ClientConfig, CmapSnapshot, CmapValue, MasterWins, QdeviceSettings};
@@ -161,20 +162,9 @@ pub fn cmap_of(plan: &Plan, file: &Conf, node: usize) -> CmapSnapshot {
         let key = |name| format!("nodelist.node.{index}.{name}");
         cmap.set(key("nodeid"), CmapValue::U32(id));
         cmap.set(key("quorum_votes"), CmapValue::U32(votes));
-        cmap.set(key("ring0_addr"), format!("192.0.2.{id}").as_str().into());
     }
+    RingFile::default().write(&mut cmap, file);
     cmap
-}
-
-/// Moves the ring addresses of all nodes to the network with this number.
-pub(crate) fn set_ring_addresses(cmap: &mut CmapSnapshot, file: &Conf, network: u8) {
-    for (index, id) in file.nodes.keys().enumerate() {
-        let (key, address) = (
-            format!("nodelist.node.{index}.ring0_addr"),
-            format!("10.1.{network}.{id}"),
-        );
-        cmap.set(key, address.as_str().into());
-    }
 }
 
 /// Returns the name of a server in corosync.conf.

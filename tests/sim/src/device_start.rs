@@ -1,7 +1,7 @@
 //! Start and configuration of a node's `corosync-qdevice`.
 
 use crate::c_model::CDevice;
-use crate::config::{cmap_of, config_from, name_of, set_hosts, set_ring_addresses, settings};
+use crate::config::{cmap_of, config_from, name_of, set_hosts, settings};
 use crate::driver::{events, start_facts, vote_facts};
 use crate::file::Key;
 use crate::link::Address;
@@ -176,10 +176,8 @@ impl World {
         let (id, network) = (self.nodes[node].id, self.nodes[node].network);
         let address = format!("r(0) ip(10.0.{network}.{id}) ");
         cmap.set(format!("runtime.members.{id}.ip"), address.as_str().into());
-        let ring_network = self.nodes[node].ring_network;
-        if ring_network > 0 {
-            set_ring_addresses(&mut cmap, self.nodes[node].votequorum.conf(), ring_network);
-        }
+        let file = self.nodes[node].votequorum.conf();
+        self.nodes[node].ring_file.write(&mut cmap, file);
         if let Some(tls) = self.nodes[node].tls.configured {
             cmap.set("quorum.device.net.tls", key_value(tls).into());
         }
@@ -236,6 +234,7 @@ impl World {
 
     /// Reloads corosync.conf on a node.
     pub(crate) fn reload(&mut self, node: usize) {
+        self.load_edits(node);
         let file = self.file_of(node);
         if self.nodes[node].votequorum.conf().device.is_none() {
             // The administrator starts the service.

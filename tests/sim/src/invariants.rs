@@ -42,6 +42,9 @@ pub enum Rule {
     /// No namesake costs a verified cluster its vote: the server refuses or displaces it, unless a
     /// documented limit applies.
     Namesake,
+    /// A real node that is in the ring of a connected node is not refused or displaced for longer
+    /// than one retry, unless a listed exception applies.
+    RingMember,
     /// A node that has verified a server does not use it without TLS, unless it has `tls: off`.
     Fallback,
     /// If the TLS settings do not fit, our node keeps running, and our server logs both settings.

@@ -48,6 +48,9 @@ struct Cli {
     /// Worlds in which TLS settings differ and change, and other clusters have the same name
     #[arg(long, conflicts_with_all = ["limit", "scenario", "Kind"])]
     tls: bool,
+    /// Worlds in which corosync.conf changes on one node at a time, and clones connect
+    #[arg(long, conflicts_with_all = ["limit", "scenario", "statements", "tls", "Kind"])]
+    edits: bool,
     #[command(flatten, next_help_heading = "Kinds of worlds with default settings")]
     kind: Kind,
 }
@@ -77,6 +80,7 @@ impl Cli {
             (true, true) => Plan::with_outages(seed).with_tls_faults(),
             (true, false) => Plan::with_outages(seed),
             (false, true) => Plan::with_tls(seed),
+            (false, false) if self.edits => Plan::with_edits(seed),
             (false, false) => self.kind.plan(seed),
         }
     }
@@ -84,6 +88,8 @@ impl Cli {
     fn budgets(&self) -> Option<Budgets> {
         if self.tls {
             Budgets::of("tls")
+        } else if self.edits {
+            Budgets::of("edits")
         } else {
             self.kind.budgets()
         }

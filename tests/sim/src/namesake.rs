@@ -4,9 +4,10 @@
 //! their network never fails. No rule is checked for their own cluster.
 
 use crate::c_model::CDevice;
-use crate::config::{cmap_of, config_from, set_hosts, set_ring_addresses, settings};
+use crate::config::{cmap_of, config_from, set_hosts, settings};
 use crate::corosync::{form_at_once, started};
 use crate::driver::{events, start_facts};
+use crate::node_file::{RingFile, Spelling};
 use crate::plan::Plan;
 use crate::program::{DeviceActions, DeviceProgram};
 use crate::world::{Event, World};
@@ -18,16 +19,18 @@ use votequorum::Votequorum;
 
 /// Latency of every message, in milliseconds.
 const LATENCY: u64 = 3;
-/// First number of their connections. The real nodes stay below it.
-const FIRST_PEER: u64 = 1 << 32;
 
-/// One node of another cluster with the same name, as many nodes, and other ring addresses.
+/// One node of another cluster with the same name and as many nodes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Namesake {
     /// Number of the node in its cluster, from 0.
     pub node: usize,
     /// Whether it has a copy of the certificate and `tls: on`. Otherwise it has `tls: off`.
     pub is_copy: bool,
+    /// Whether it has the first ring addresses of the real cluster, as a clone behind a NAT has.
+    pub has_same_addresses: bool,
+    /// How its corosync.conf gives them. Host names are always those of the real cluster.
+    pub spelling: Spelling,
     /// Whether it runs the C qdevice.
     pub is_c: bool,
     /// Decision algorithm of its cluster.
@@ -75,6 +78,19 @@ impl Namesakes {
 }
 
 impl Namesake {
+    /// Returns a node that runs our qdevice, without a certificate and with other ring addresses.
+    #[must_use]
+    pub const fn plain(node: usize, algorithm: Algorithm) -> Self {
+        Self {
+            node,
+            is_copy: false,
+            has_same_addresses: false,
+            spelling: Spelling::Address,
+            is_c: false,
+            algorithm,
+        }
+    }
+
     /// Returns the program and the first notifications of corosync. `None` if it cannot start.
     fn start(self, real: &Plan) -> Option<(DeviceProgram, Vec<client::Corosync>)> {
         let mut plan = Plan::quiet(real.seed, self.algorithm, real.nodes);
@@ -83,7 +99,17 @@ impl Namesake {
         let mut cmap = cmap_of(&plan, &file, self.node);
         let servers = if self.is_c { 1 } else { real.servers };
         set_hosts(&mut cmap, &plan, &(0..servers).collect::<Vec<_>>());
-        set_ring_addresses(&mut cmap, &file, 200 + u8::from(self.is_copy));
+        let own_network = 200 + u8::from(self.is_copy);
+        let addresses = RingFile {
+            spelling: self.spelling,
+            network: if self.has_same_addresses {
+                0
+            } else {
+                own_network
+            },
+            ..RingFile::default()
+        };
+        addresses.write(&mut cmap, &file);
         if self.is_copy {
             cmap.set("quorum.device.net.tls", "on".into());
         }
@@ -91,7 +117,9 @@ impl Namesake {
 
         let start = |&id: &u32| started(id, &file, RingId::new(id, 1));
         let mut ring: Vec<Votequorum> = file.nodes.keys().map(start).collect();
-        form_at_once(&mut ring.iter_mut().collect::<Vec<_>>(), RingId::new(1, 2));
+        // The real rings have multiples of four.
+        let own_ring = RingId::new(1, 2 + u64::from(self.is_copy));
+        form_at_once(&mut ring.iter_mut().collect::<Vec<_>>(), own_ring);
         let votequorum = &mut ring[self.node];
         votequorum.register().ok()?;
 
@@ -223,7 +251,8 @@ impl World {
     }
 
     fn connect_namesake(&mut self, fault: usize, server: usize) {
-        let peer = PeerId(FIRST_PEER + self.namesakes.connections.len() as u64);
+        self.attempts += 1;
+        let peer = PeerId(self.attempts);
         let is_open = self.arbiters[server].runs();
         let connection = Connection {
             fault,

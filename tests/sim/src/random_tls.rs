@@ -8,7 +8,7 @@ use crate::tls::key_value;
 use libqdevice::base::Algorithm;
 use libqdevice::base::TlsSupport::{self, Required, Supported, Unsupported};
 
-const FOR_GOOD: u64 = u64::MAX;
+pub(crate) const FOR_GOOD: u64 = u64::MAX;
 const ANY: &[TlsSupport] = &[Unsupported, Supported, Required];
 const WITH_TLS: &[TlsSupport] = &[Supported, Required];
 
@@ -65,11 +65,11 @@ impl Plan {
 }
 
 /// A plan that is being drawn.
-struct Script {
-    plan: Plan,
-    rng: Rng,
+pub(crate) struct Script {
+    pub(crate) plan: Plan,
+    pub(crate) rng: Rng,
     /// Time of the administrator's last step.
-    at: u64,
+    pub(crate) at: u64,
 }
 
 impl Script {
@@ -172,10 +172,9 @@ impl Script {
         };
         for node in 0..self.plan.nodes {
             let namesake = Namesake {
-                node,
                 is_copy,
                 is_c,
-                algorithm,
+                ..Namesake::plain(node, algorithm)
             };
             let at = start + self.rng.below(3_000);
             self.add(at, duration, FaultKind::Namesake(namesake));
@@ -184,7 +183,7 @@ impl Script {
         self.add_outage(at);
     }
 
-    fn add_outage(&mut self, at: u64) {
+    pub(crate) fn add_outage(&mut self, at: u64) {
         let duration = self.rng.between(1_000, 45_000);
         match self.rng.below(4) {
             0 => self.add(at, duration.min(5_000), FaultKind::RestartServer),
@@ -210,7 +209,7 @@ impl Script {
         }
     }
 
-    fn pick(&mut self, settings: &[TlsSupport]) -> TlsSupport {
+    pub(crate) fn pick(&mut self, settings: &[TlsSupport]) -> TlsSupport {
         settings[self.rng.index(settings.len())]
     }
 
@@ -220,12 +219,12 @@ impl Script {
     }
 
     /// Adds the next step of the administrator, after a pause.
-    fn step(&mut self, duration: u64, kind: FaultKind) {
+    pub(crate) fn step(&mut self, duration: u64, kind: FaultKind) {
         self.pause();
         self.add(self.at, duration, kind);
     }
 
-    fn add(&mut self, at: u64, duration: u64, kind: FaultKind) {
+    pub(crate) fn add(&mut self, at: u64, duration: u64, kind: FaultKind) {
         self.plan.faults.push(Fault { at, duration, kind });
     }
 }

@@ -29,8 +29,8 @@ pub enum Skip {
     TlsDiffers,
     /// A namesake has been admitted, and is a copy, or the real nodes have no certificate either.
     NameTaken,
-    /// A server has taken a namesake and a real node for one cluster, because one of them sends no
-    /// ring addresses. The run has ended there.
+    /// A server has taken a namesake and a real node for one cluster, because their ring addresses
+    /// are the same or unknown. From then on, only the admission is checked.
     MixedClusters,
 }
 

@@ -152,7 +152,7 @@ impl World {
         for node in 0..self.nodes.len() {
             self.crash(node);
             self.nodes[node].network += 1;
-            self.nodes[node].ring_network += 1;
+            self.nodes[node].ring_file.network += 1;
         }
     }
 

@@ -99,11 +99,11 @@ impl World {
     }
 
     /// Returns whether the TLS settings keep a running node from a server. They do if they do not
-    /// fit, or if they leave the node without a certificate in a cluster that has one.
+    /// fit, or if the server insists on a certificate that the node lacks.
     pub(crate) fn is_kept_out(&self, node: &Node, server: usize) -> bool {
-        let is_verified = |other: &Node| other.runs() && self.is_verified_by(other, server);
-        let needs_certificate = self.nodes.iter().any(is_verified)
-            || self.verifies(server) && self.arbiters[server].owners.may_require_tls();
+        let owners = &self.arbiters[server].owners;
+        let needs_certificate = owners.wants_certificate_of(node.id)
+            || self.verifies(server) && owners.may_require_tls();
         self.has_mismatch(node, server) || needs_certificate && !self.is_verified_by(node, server)
     }
 

@@ -5,11 +5,11 @@
 use libqdevice::base::Algorithm;
 use libqdevice::base::TlsSupport::{self, Required, Supported, Unsupported};
 use sim::FaultKind::{
-    Crash, CrashServer, CutFirstAddress, EndDevice, Forget, NodeTls, Only, Renumber, RestartServer,
-    ServerTls,
+    Crash, CrashServer, CutFirstAddress, EditNode, EndDevice, Forget, NodeTls, Only, Renumber,
+    RestartServer, ServerTls,
 };
 use sim::{
-    Budgets, Fault, FaultKind, Flaw, Namesake, Outcome, Plan, SecondAddress, Skip, World,
+    Budgets, Fault, FaultKind, Flaw, Namesake, NodeEdit, Outcome, Plan, SecondAddress, Skip, World,
     simulate_all,
 };
 
@@ -33,10 +33,9 @@ fn plan(tls: &str, server_tls: TlsSupport, steps: &[Step]) -> Plan {
 fn with_namesakes(mut plan: Plan, is_copy: bool, is_c: bool) -> Plan {
     for node in 0..2 {
         let namesake = Namesake {
-            node,
             is_copy,
             is_c,
-            algorithm: plan.algorithm,
+            ..Namesake::plain(node, plan.algorithm)
         };
         plan.faults.push(Fault {
             at: 10_000,
@@ -76,6 +75,49 @@ fn random_tls_worlds_keep_every_rule() {
     assert!(findings.failures.is_empty(), "{:?}", findings.failures);
     let budgets = Budgets::of("tls").unwrap();
     assert_eq!(budgets.exceeded_by(&findings, 300), [""; 0]);
+}
+
+#[test]
+fn random_edits_keep_every_rule() {
+    let findings = simulate_all(0..300, 2, Plan::with_edits);
+    assert!(findings.failures.is_empty(), "{:?}", findings.failures);
+    let budgets = Budgets::of("edits").unwrap();
+    assert_eq!(budgets.exceeded_by(&findings, 300), [""; 0]);
+}
+
+/// Node 1 reboots with another setting, and then node 2 is switched off.
+#[test]
+fn cluster_with_and_without_tls_keeps_quorum() {
+    for (old, new) in [("on", Unsupported), ("off", Supported)] {
+        let steps = [
+            (20_000, FOR_GOOD, EditNode(0, NodeEdit::Tls(new))),
+            (20_000, 30_000, Crash(0)),
+            (70_000, 500, RestartServer),
+            (100_000, FOR_GOOD, Crash(1)),
+        ];
+        for c_nodes in 0..=2 {
+            let mut plan = plan(old, Supported, &steps);
+            plan.c_nodes = c_nodes;
+            let outcome = recovers(&plan, &[1]);
+            assert!(!logs(&outcome, "has no certificate"), "{plan}");
+        }
+    }
+}
+
+#[test]
+fn real_nodes_take_their_ids_back_from_clone() {
+    let steps = [(20_000, 30_000, Crash(1)), (70_000, 30_000, Crash(0))];
+    for is_c in [false, true] {
+        let mut plan = with_namesakes(plan("on", Supported, &steps), true, is_c);
+        for fault in &mut plan.faults {
+            if let FaultKind::Namesake(clone) = &mut fault.kind {
+                clone.has_same_addresses = true;
+            }
+        }
+        let outcome = run(&plan);
+        let taken_back = |line: &&String| line.contains("is in the ring of the other nodes");
+        assert_eq!(outcome.trace.iter().filter(taken_back).count(), 2, "{plan}");
+    }
 }
 
 #[test]

@@ -1,5 +1,5 @@
-//! Bindings to libvotequorum, libcmap and libcpg, loaded at run time. All `unsafe` code of this
-//! crate is here.
+//! Bindings to libvotequorum, libcmap, libcpg and libcfg, loaded at run time. All `unsafe` code of
+//! this crate is here.
 //!
 //! Threads, retries and the meaning of notifications are handled by the callers. The types have
 //! safe methods, because:
@@ -9,13 +9,15 @@
 //! - No Rust pointer is stored by corosync. Callbacks run inside `dispatch`, on the calling thread.
 //!   They append a copy to a thread-local queue, which `dispatch` returns.
 //!
-//! [C: votequorum.h, cmap.h, cpg.h; ABI of corosync 3]
+//! [C: votequorum.h, cmap.h, cpg.h, cfg.h; ABI of corosync 3]
 
+mod cfg;
 mod cmap;
 mod cpg;
 mod nameless;
 mod votequorum;
 
+pub use cfg::Cfg;
 pub use cmap::{Cmap, Track};
 pub use cpg::Cpg;
 pub use nameless::NamelessDevice;
@@ -58,8 +60,7 @@ macro_rules! library {
                 let library = unsafe { libloading::Library::new(std::ffi::OsStr::new($file)) }.map_err(fault)?;
                 let functions = Self { $(
                     // SAFETY: the symbol is a function with this signature in every library with
-                    // this soname (votequorum.h, cmap.h, cpg.h). The library is never closed, see
-                    // below.
+                    // this soname (see its header). The library is never closed, see below.
                     $field: *unsafe {
                         library.get::<unsafe extern "C" fn($($arg),*) -> std::ffi::c_int>($symbol)
                     }.map_err(fault)?,

@@ -114,6 +114,11 @@ pub enum EventKind {
     },
     /// A node reported to the server that it gained or lost quorum.
     QuorumReported { quorum: &'static str },
+    /// A node has reported other ring addresses than those that the server knew for its cluster.
+    AddressesChanged {
+        old_addresses: Vec<String>,
+        new_addresses: Vec<String>,
+    },
     /// The heuristics result of a node changed.
     HeuristicsChanged,
     /// A client was rejected. Reported at most once a second for each reason.
@@ -193,13 +198,14 @@ impl EventKind {
     }
 
     /// Whether hooks run for this event. They do not run for reports of the membership, the
-    /// configuration, the quorum and the health.
+    /// configuration, the ring addresses, the quorum and the health.
     pub const fn runs_hooks(&self) -> bool {
         !matches!(
             self,
             Self::MembershipReported { .. }
                 | Self::ConfigurationReported { .. }
                 | Self::QuorumReported { .. }
+                | Self::AddressesChanged { .. }
                 | Self::HealthReported
         )
     }

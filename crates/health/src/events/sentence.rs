@@ -89,6 +89,15 @@ impl fmt::Display for Event {
                 write!(f, "{first} is configured with nodes {nodes}")
             }
             EventKind::QuorumReported { quorum } => write!(f, "{first} is {quorum}"),
+            EventKind::AddressesChanged {
+                old_addresses,
+                new_addresses,
+            } => write!(
+                f,
+                "The ring addresses of cluster {cluster} have changed from {} to {}",
+                old_addresses.join(", "),
+                new_addresses.join(", ")
+            ),
             EventKind::HeuristicsChanged => write!(
                 f,
                 "The heuristics result of {node} changed from {old} to {new}"

@@ -2,8 +2,8 @@
 
 use super::{Event, EventKind, NO_VOTE};
 use libqdevice::base::{
-    AboutNode, Change, ClusterName, DisconnectReason, Heuristics, NodeId, RejectReason, RingId,
-    Time, Trigger, Vote, VoteReason,
+    AboutNode, Change, ClusterName, DisconnectReason, Heuristics, NodeId, RejectReason,
+    RingAddresses, RingId, Time, Trigger, Vote, VoteReason,
 };
 use libqdevice::server::{ClientInfo, Notice, Refusal, VoteChange};
 use std::collections::BTreeMap;
@@ -141,6 +141,17 @@ pub fn server_events(notice: &Notice) -> Vec<Event> {
                 ..EventKind::PartitionChosen {
                     names: nodes.iter().map(|node| names.label(*node)).collect(),
                     nodes,
+                }
+                .into()
+            }]
+        }
+        Notice::AddressesChanged { cluster, addresses } => {
+            let list = |addresses: &RingAddresses| addresses.iter().map(str::to_owned).collect();
+            vec![Event {
+                cluster: Some(cluster.clone()),
+                ..EventKind::AddressesChanged {
+                    old_addresses: list(&addresses.old),
+                    new_addresses: list(&addresses.new),
                 }
                 .into()
             }]

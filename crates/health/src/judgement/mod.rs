@@ -8,6 +8,7 @@ mod agreement;
 mod case;
 mod change;
 mod cluster;
+mod copy;
 mod diagnosis;
 mod exclusion;
 mod forced;
@@ -19,6 +20,8 @@ mod stale_votes;
 mod wording;
 
 pub use cluster::{ClusterDiagnosis, cluster_condition};
+pub use copy::copy_finding;
+pub(crate) use copy::{COPY_FIX, both_sides};
 pub(crate) use diagnosis::Diagnosis;
 pub use exclusion::{ExclusionAdvice, RENAME_CLUSTER, rename_otherwise};
 pub use health::{Condition, Health};

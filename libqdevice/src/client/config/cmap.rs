@@ -1,3 +1,4 @@
+use crate::base::RingAddresses;
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
@@ -32,6 +33,8 @@ impl From<&str> for CmapValue {
 pub struct CmapSnapshot {
     keys: BTreeMap<String, CmapValue>,
     addresses: BTreeMap<String, Ipv4Addr>,
+    /// The addresses behind the nodes' `ringN_addr`. corosync knows them, but cmap only has names.
+    pub ring_addresses: RingAddresses,
 }
 
 impl CmapSnapshot {
@@ -132,7 +135,7 @@ impl<K: Into<String>, V: Into<CmapValue>> FromIterator<(K, V)> for CmapSnapshot 
             .collect();
         Self {
             keys,
-            addresses: BTreeMap::new(),
+            ..Self::default()
         }
     }
 }

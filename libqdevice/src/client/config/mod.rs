@@ -30,7 +30,7 @@ use crate::base::{
 };
 use crate::vote::{Strategy, WaitForAll};
 use heuristics::in_range;
-use node_list::{configured_nodes, node_votes, ring_addresses};
+use node_list::{configured_nodes, node_votes};
 use std::collections::BTreeMap;
 
 /// Validated configuration of the client, from corosync.conf and the option `-S`. [C:
@@ -342,7 +342,7 @@ impl ClusterConfig {
 }
 
 fn profile(cmap: &CmapSnapshot) -> Result<NodeProfile, ConfigFault> {
-    Ok(NodeProfile::new(tls(cmap)?, ring_addresses(cmap)))
+    Ok(NodeProfile::new(tls(cmap)?, cmap.ring_addresses.clone()))
 }
 
 fn about_node(cmap: &CmapSnapshot) -> AboutNode {

@@ -1,7 +1,7 @@
 //! Configured nodes from corosync.conf. [C: qdevice-cmap.c, `qdevice_cmap_get_nodelist`]
 
 use super::{CmapSnapshot, CmapValue, ConfigFault};
-use crate::base::{NodeId, NodeInfo, NodeList, NodeName, NodeNames, RingAddresses};
+use crate::base::{NodeId, NodeInfo, NodeList, NodeName, NodeNames};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
@@ -71,23 +71,6 @@ pub(in crate::client) fn running_addresses(cmap: &CmapSnapshot, node: NodeId) ->
         .filter_map(|word| word.strip_prefix("ip(")?.strip_suffix(')'))
         .map(str::to_owned)
         .collect()
-}
-
-/// Reads the ring addresses of all configured nodes.
-///
-/// The list includes this node's own IP addresses, so that it still overlaps with that of another
-/// node after host names in corosync.conf have been replaced with addresses, or the reverse.
-pub(super) fn ring_addresses(cmap: &CmapSnapshot) -> RingAddresses {
-    let own = cmap.u32("runtime.votequorum.this_node_id").map(NodeId);
-    let addresses: Vec<String> = node_addresses(cmap)
-        .into_iter()
-        .map(|(_, address)| address)
-        .chain(
-            own.into_iter()
-                .flat_map(|node| running_addresses(cmap, node)),
-        )
-        .collect();
-    RingAddresses::new(addresses.iter().map(String::as_str))
 }
 
 /// Reads the votes of the nodes that have `quorum_votes`.
@@ -205,18 +188,6 @@ mod tests {
             ("nodelist.node.2.nodeid", CmapValue::U32(7)),
         ]);
         assert_eq!(ids(&cmap), [7, 3]);
-    }
-
-    #[test]
-    fn ring_addresses_cover_all_nodes_and_links() {
-        let cmap = cmap(&[
-            ("nodelist.node.0.nodeid", CmapValue::U32(1)),
-            ("nodelist.node.0.ring0_addr", "192.0.2.1".into()),
-            ("nodelist.node.1.nodeid", CmapValue::U32(2)),
-            ("nodelist.node.1.ring1_addr", "b.example".into()),
-        ]);
-        let expected = RingAddresses::new(["192.0.2.1", "b.example"]);
-        assert_eq!(ring_addresses(&cmap), expected);
     }
 
     #[test]

@@ -4,6 +4,7 @@ use crate::base::{Algorithm, Millis, NodeId, Protection, RingAddresses, RingId, 
 use crate::server::{PeerId, ServerConfig};
 use crate::vote::guard::{ClientKind, FirstNode};
 use crate::wire::{Init, LeaseUpdate, MsgType, OptType};
+use std::net::IpAddr;
 use std::sync::Arc;
 
 /// Client whose INIT is complete and valid.
@@ -39,6 +40,15 @@ impl Candidate<'_> {
         self.init.profile.as_ref()?.ring_addresses()
     }
 
+    pub(in crate::server) fn is_verified(&self) -> bool {
+        self.protection == Protection::Verified
+    }
+
+    /// Returns the address from which the client has connected.
+    pub(in crate::server) fn host(&self) -> Option<IpAddr> {
+        host_of(&self.address)
+    }
+
     /// Whether the client is a C node with `2nodelms`, which keeps its vote without a connection.
     ///
     /// Such a node must stay connected even if it lacks the certificate, because a restarted
@@ -58,6 +68,12 @@ impl Candidate<'_> {
             ClientKind::C
         }
     }
+}
+
+/// Returns the IP address in `address:port`.
+pub(super) fn host_of(address: &str) -> Option<IpAddr> {
+    let (host, _port) = address.rsplit_once(':')?;
+    Some(host.parse::<IpAddr>().ok()?.to_canonical())
 }
 
 /// Whether a client lists an option as supported.

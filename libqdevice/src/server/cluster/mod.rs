@@ -3,6 +3,8 @@
 
 mod announce;
 mod candidate;
+mod copies;
+mod peers;
 mod relay;
 mod requests;
 mod session;
@@ -22,6 +24,7 @@ use crate::base::{
 use crate::vote::guard::{BlockingGrant, ConnectionEnd, Contact, Guard, GuardStore, SavedCluster};
 use crate::vote::{Finding, Judge, Member, Members};
 use crate::wire::Init;
+use copies::Copies;
 use relay::ClusterRelay;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -50,6 +53,7 @@ pub(super) struct Cluster {
     /// Whether the nodes have disagreed on their membership since that decision.
     is_unsettled: Diagnostic<bool>,
     history: Diagnostic<ClusterHistory>,
+    copies: Diagnostic<Copies>,
 }
 
 /// The fields of a [`Cluster`] that reports show.
@@ -68,7 +72,7 @@ pub(super) struct Summary<'a> {
 ///
 /// Corosync clusters are much smaller. The cost of a decision grows with the square of this number,
 /// and other clusters wait meanwhile.
-const MAX_NODES: usize = 128;
+pub(super) const MAX_NODES: usize = 128;
 
 /// Joining and leaving.
 impl Cluster {
@@ -95,6 +99,7 @@ impl Cluster {
             finding: Finding::NotJudged,
             is_unsettled: Diagnostic::default(),
             history: Diagnostic::new(history),
+            copies: Diagnostic::default(),
         }
     }
 
@@ -130,6 +135,7 @@ impl Cluster {
         self.members.insert(node, Box::new(member));
         self.sessions.insert(node, Box::new(session));
         self.relay.add(candidate);
+        self.copies.on_admitted(candidate);
         self.learn_names(node, &candidate.init.node_names);
 
         let Some(client) = self.client(node) else {
@@ -290,27 +296,6 @@ impl Cluster {
         self.sessions.values().any(|session| session.is_verified())
     }
 
-    /// Whether the certificate of a connected node keeps out a candidate that has none.
-    pub(super) fn excludes_unverified(&self, candidate: &Candidate<'_>) -> bool {
-        let may_stay = candidate.keeps_vote_alone() && self.algorithm == Algorithm::TwoNodeLms;
-        self.is_verified() && !may_stay
-    }
-
-    /// Returns the clients that a verified candidate displaces: all without a certificate, except
-    /// one that keeps its vote alone and could be another node of the candidate's cluster.
-    pub(super) fn displaced_by(&self, candidate: &Candidate<'_>) -> Vec<PeerId> {
-        let has_same_rules =
-            candidate.algorithm == self.algorithm && candidate.tie_breaker == self.tie_breaker;
-        let mut displaced = Vec::new();
-        for (node, session) in &self.sessions {
-            let stays = session.keeps_vote_alone && has_same_rules && *node != candidate.node;
-            if !session.is_verified() && !stays {
-                displaced.push(session.peer);
-            }
-        }
-        displaced
-    }
-
     /// Whether all configured nodes are connected and in one partition. They then do not need the
     /// vote.
     pub(super) fn is_complete(&self) -> bool {
@@ -363,6 +348,10 @@ impl Cluster {
     /// Whether no partition gets the vote, because nodes count another server.
     pub(super) fn awaits_nodes(&self) -> bool {
         self.guard.awaits_nodes() || self.relay.awaits_agreement()
+    }
+
+    pub(super) fn copies_mut(&mut self) -> &mut Copies {
+        &mut self.copies
     }
 
     pub(super) fn count_disconnect(&mut self, reason: &'static str) {

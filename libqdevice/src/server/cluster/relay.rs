@@ -20,9 +20,27 @@ pub(in crate::server) struct ClusterRelay {
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 struct Node {
     peer: PeerId,
+    is_verified: bool,
     /// `None` if the node does not support the relay.
     speaker: Option<Box<Speaker>>,
 }
+
+impl Node {
+    /// Returns what `receiver` learns of a text of this node.
+    ///
+    /// A text can change the arbiters of other nodes, so none passes between nodes with and without
+    /// a certificate. They only learn who is connected, and get the texts through corosync.
+    fn text_for<'a>(&self, receiver: &Self, text: &'a [u8]) -> &'a [u8] {
+        if text.is_empty() || self.is_verified == receiver.is_verified {
+            text
+        } else {
+            WITHHELD
+        }
+    }
+}
+
+/// A text that is not an announcement. An empty one would say that the node has left.
+const WITHHELD: &[u8] = b"-";
 
 /// A node that supports the relay.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -54,6 +72,7 @@ impl ClusterRelay {
     pub(super) fn add(&mut self, candidate: &Candidate<'_>) {
         let mut node = Node {
             peer: candidate.peer,
+            is_verified: candidate.is_verified(),
             speaker: None,
         };
         if lists_relay(candidate.init) {
@@ -88,23 +107,27 @@ impl ClusterRelay {
             .is_some_and(|announcement| announcement.is_joining)
     }
 
+    /// Whether an INIT comes from the process of the connected `node`.
+    pub(in crate::server) fn has_process(&self, node: NodeId, init: &Init) -> bool {
+        self.speaker(node)
+            .is_some_and(|known| init.run.is_some() && init.run == known.run)
+    }
+
     /// Whether an INIT comes from a process that is connected under another name of this server.
     /// Diagnostic only.
     pub(in crate::server) fn is_second_name(&self, init: &Init) -> bool {
-        init.node
-            .and_then(|node| self.speaker(node))
-            .is_some_and(|known| {
-                init.run.is_some() && init.run == known.run && init.server_name != known.server_name
-            })
+        init.node.is_some_and(|node| {
+            let has_other_name = |known: &Speaker| init.server_name != known.server_name;
+            self.has_process(node, init) && self.speaker(node).is_some_and(has_other_name)
+        })
     }
 
     /// Whether an INIT comes from the process of the connected `node`, under the same name of this
     /// server.
     pub(super) fn is_same_process(&self, node: NodeId, init: &Init) -> bool {
-        self.speaker(node).is_some_and(|known| {
-            let is_same_name = init.server_name.is_some() && init.server_name == known.server_name;
-            is_same_name && init.run.is_some() && init.run == known.run
-        })
+        let has_same_name =
+            |known: &Speaker| init.server_name.is_some() && init.server_name == known.server_name;
+        self.has_process(node, init) && self.speaker(node).is_some_and(has_same_name)
     }
 
     /// Passes the texts of all other nodes to a new one. If it does not support the relay, tells
@@ -122,7 +145,10 @@ impl ClusterRelay {
                 None => turn.send(new.peer, text_message(other_id, None)),
                 // That node has just connected, and its first text follows.
                 Some(speaker) if speaker.text.is_empty() => {}
-                Some(speaker) => turn.send(new.peer, text_message(other_id, Some(&speaker.text))),
+                Some(speaker) => {
+                    let text = other.text_for(new, &speaker.text);
+                    turn.send(new.peer, text_message(other_id, Some(text)));
+                }
             }
         }
     }
@@ -166,8 +192,12 @@ impl ClusterRelay {
     }
 
     fn tell_others(&self, from: NodeId, text: Option<&[u8]>, turn: &mut Turn<'_>) {
+        let Some(sender) = self.nodes.get(&from) else {
+            return;
+        };
         for (_, other) in self.others(from) {
             if other.speaker.is_some() {
+                let text = text.map(|text| sender.text_for(other, text));
                 turn.send(other.peer, text_message(from, text));
             }
         }

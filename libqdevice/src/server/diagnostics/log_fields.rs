@@ -71,6 +71,7 @@ impl Notice {
                 )
             }
             Self::OtherServer(cluster) => (Level::Warning, of_cluster(cluster)),
+            Self::AddressesChanged { cluster, .. } => (Level::Notice, of_cluster(cluster)),
             Self::Reported {
                 client,
                 ring,

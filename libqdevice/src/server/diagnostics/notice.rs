@@ -1,7 +1,7 @@
 use crate::base::{
     AboutNode, Algorithm, Change, ClusterName, DisconnectReason, Heuristics, NodeId, NodeName,
-    NodeNames, Protection, Quorate, RingId, TieBreaker, TlsMismatch, TlsSupport, Trigger, Vote,
-    VoteReason,
+    NodeNames, Protection, Quorate, RingAddresses, RingId, TieBreaker, TlsMismatch, TlsSupport,
+    Trigger, Vote, VoteReason,
 };
 use crate::server::{Cause, Refusal};
 use crate::vote::Finding;
@@ -171,6 +171,15 @@ pub enum Notice {
     )]
     OtherServer(ClusterName),
     #[error(
+        "The ring addresses of cluster {cluster} have changed from {} to {}",
+        .addresses.old.as_str(),
+        .addresses.new.as_str()
+    )]
+    AddressesChanged {
+        cluster: ClusterName,
+        addresses: Change<RingAddresses>,
+    },
+    #[error(
         "Cluster {cluster}: vote withheld for up to {millis} ms: disconnected {} may still hold it",
         .names.phrase(*.holder)
     )]
@@ -221,6 +230,7 @@ impl Notice {
             | Self::Confirmed { .. }
             | Self::Judged { .. }
             | Self::OtherServer(_)
+            | Self::AddressesChanged { .. }
             | Self::HandoverDelayed { .. } => None,
         }
     }

@@ -151,6 +151,12 @@ impl Server {
             .sessions()
             .filter_map(|(node, session)| self.report_node(cluster, node, session, wall))
             .collect();
+        // Connected nodes speak every few seconds, so their last message gives the time.
+        let last_heard = cluster
+            .sessions()
+            .filter_map(|(_, session)| self.parts.connections.get(session.peer()))
+            .map(|connection| connection.contact().last_heard)
+            .max();
         // Only ffsplit has this setting.
         let keep_active_partition = summary.algorithm == Algorithm::FfSplit
             && summary
@@ -171,6 +177,7 @@ impl Server {
             awaits_nodes: cluster.awaits_nodes(),
             last_decision: summary.history.decisions.last(),
             counts: summary.history.counts(),
+            refused_copy: last_heard.and_then(|now| cluster.refused_copy(now)),
             nodes,
         }
     }

@@ -1,14 +1,14 @@
 //! The way of INIT through the parts: the admission of a client to its cluster.
 
 use super::Parts;
-use crate::base::{ClusterName, NodeId, Protection, TlsSupport};
+use crate::base::{ClusterName, NodeId, TlsSupport};
 use crate::server::cluster::{Candidate, lists_option, lists_relay, server_id_for};
 use crate::server::clusters::ClusterId;
 use crate::server::connections::Connection;
 use crate::server::context::Turn;
 use crate::server::{Cause, Notice, PeerId, Refusal, admission};
 use crate::vote::guard::ConnectionEnd;
-use crate::wire::{Init, Message, OptType, Relay};
+use crate::wire::{Init, Message, OptType, Relay, ReplyErrorCode};
 
 impl Parts {
     /// Handles INIT: the client requests admission.
@@ -72,16 +72,11 @@ impl Parts {
     ) -> Result<(), Refusal> {
         let (name, candidate) =
             admission::check_init(id, request, server_id, &mut self.connections, turn)?;
-        let connected = self.clusters.named(&name);
-        self.registry
-            .check(&name, &candidate, connected, turn.now, turn.config)?;
-        if candidate.protection == Protection::Verified {
-            self.displace(&name, &candidate, turn);
-        }
         let cluster = self
-            .clusters
-            .admit(&name, &candidate, &mut self.guards, turn)?;
+            .add_to_cluster(&name, &candidate, turn)
+            .inspect_err(|refusal| self.note_copy(&name, &candidate, *refusal, turn))?;
         self.register(cluster, candidate.node, turn);
+        self.registry.on_admitted(&name, &candidate);
         if let Some(connection) = self.connections.get_mut(id) {
             connection.on_admitted(cluster, candidate.node);
         }
@@ -95,24 +90,76 @@ impl Parts {
         Ok(())
     }
 
-    /// Disconnects the unverified clients of a cluster. Their grants end like those of lost nodes.
-    fn displace(&mut self, name: &ClusterName, candidate: &Candidate<'_>, turn: &mut Turn<'_>) {
-        let Some(cluster) = self.clusters.named(name) else {
-            return;
-        };
-        for peer in cluster.displaced_by(candidate) {
-            self.disconnect(peer, Cause::Excluded(Refusal::CertificateInUse), turn);
+    fn add_to_cluster(
+        &mut self,
+        name: &ClusterName,
+        candidate: &Candidate<'_>,
+        turn: &mut Turn<'_>,
+    ) -> Result<ClusterId, Refusal> {
+        let connected = self.clusters.named(name);
+        self.registry
+            .check(name, candidate, connected, turn.now, turn.config)?;
+        if let Some(cluster) = connected {
+            let displaced = cluster.displaced_by(candidate);
+            self.displace(name, displaced, turn);
+        }
+        self.clusters.admit(name, candidate, &mut self.guards, turn)
+    }
+
+    /// Disconnects clients that are not nodes of the real cluster. Their grants end like those of
+    /// lost nodes.
+    pub(super) fn displace(
+        &mut self,
+        name: &ClusterName,
+        clients: Vec<(NodeId, Refusal)>,
+        turn: &mut Turn<'_>,
+    ) {
+        for (node, reason) in clients {
+            if let Some(peer) = self.clusters.named(name).and_then(|it| it.peer_of(node)) {
+                self.registry.on_displaced(name, node);
+                self.disconnect(peer, Cause::Excluded(reason), turn);
+            }
         }
         self.close_disconnected(turn);
     }
 
+    /// Records a client for the reports if its refusal suggests that a copy of the cluster exists.
+    fn note_copy(
+        &mut self,
+        name: &ClusterName,
+        client: &Candidate<'_>,
+        refusal: Refusal,
+        turn: &Turn<'_>,
+    ) {
+        let Some(id) = self.clusters.id_of(name) else {
+            return;
+        };
+        self.clusters.change(id, |cluster| {
+            let holder = cluster.peer_of(client.node);
+            let holder = holder.and_then(|peer| self.connections.get(peer));
+            if refusal.code() == ReplyErrorCode::OtherAddresses {
+                cluster.copies_mut().on_other_addresses(turn.now, client);
+            } else if let (Refusal::DuplicateNodeId, Some(holder)) = (refusal, holder) {
+                if !cluster.relay().has_process(client.node, client.init) {
+                    let heard_at = holder.contact().last_heard;
+                    cluster
+                        .copies_mut()
+                        .on_duplicate(turn.now, client, heard_at);
+                }
+            }
+        });
+    }
+
     /// Passes the latest statements of a node to the registry.
-    pub(super) fn register(&mut self, cluster: ClusterId, node: NodeId, turn: &Turn<'_>) {
+    pub(super) fn register(&mut self, cluster: ClusterId, node: NodeId, turn: &mut Turn<'_>) {
         let Some(cluster) = self.clusters.get(cluster) else {
             return;
         };
-        if let Some(session) = cluster.session(node) {
-            self.registry.learn(cluster, session, turn.config);
+        let session = cluster.session(node);
+        let change = session.and_then(|it| self.registry.learn(cluster, it, turn.config));
+        if let Some(addresses) = change {
+            let cluster = cluster.name().clone();
+            turn.tell(Notice::AddressesChanged { cluster, addresses });
         }
     }
 

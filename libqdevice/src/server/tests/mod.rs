@@ -1,6 +1,7 @@
 //! Tests that drive the whole server.
 
 mod admission;
+mod clients;
 mod events;
 mod namesakes;
 mod notices;
@@ -12,6 +13,7 @@ mod relay;
 mod reported_facts;
 mod requests;
 mod returning_node;
+mod ring_members;
 mod tls_options;
 mod vote_expiry;
 mod without_token;

@@ -1,129 +1,10 @@
 //! Clients that use the name of another cluster.
 
+use super::clients::Outcome::{Admitted, ClosedSilently, Refused};
+use super::clients::*;
 use super::*;
-use crate::base::{Algorithm, NodeProfile, TieBreaker};
-use crate::server::StoredRegistry;
+use crate::base::{Algorithm, TieBreaker};
 use crate::wire::{ReplyErrorCode, algorithm_number};
-
-const REAL: &str = "10.0.0.1 10.0.0.2";
-const COPY: &str = "10.9.0.1 10.9.0.2";
-
-/// A client of cluster `K`. It has a certificate unless its setting is `tls: off`.
-#[derive(Clone, Copy)]
-struct Client {
-    tls: TlsSupport,
-    /// `None` for a C node.
-    addresses: Option<&'static str>,
-    algorithm: Algorithm,
-}
-
-const fn ours(tls: TlsSupport, addresses: &'static str) -> Client {
-    Client {
-        tls,
-        addresses: Some(addresses),
-        algorithm: Algorithm::FfSplit,
-    }
-}
-
-const REQUIRED: Client = ours(TlsSupport::Required, REAL);
-const ON: Client = ours(TlsSupport::Supported, REAL);
-const OFF: Client = ours(TlsSupport::Unsupported, REAL);
-const STAGING: Client = ours(TlsSupport::Unsupported, COPY);
-const CLONE: Client = ours(TlsSupport::Required, COPY);
-const C_ON: Client = Client {
-    addresses: None,
-    ..ON
-};
-const C_OFF: Client = Client {
-    addresses: None,
-    ..OFF
-};
-
-#[derive(Debug, PartialEq)]
-enum Outcome {
-    Admitted,
-    Refused(ReplyErrorCode),
-    ClosedSilently,
-}
-use Outcome::{Admitted, ClosedSilently, Refused};
-
-impl Client {
-    fn profile(self) -> Option<NodeProfile> {
-        Some(NodeProfile::new(
-            self.tls,
-            self.addresses?.to_owned().into(),
-        ))
-    }
-
-    /// Connects as `node`. Returns the actions that follow INIT.
-    fn init(self, bench: &mut Bench, peer: u64, node: u32) -> Vec<Action> {
-        bench.connect_named(peer, "K");
-        if self.tls != TlsSupport::Unsupported {
-            bench.send(peer, start_tls(2));
-            bench.handle(tls_up(peer, Some("K")));
-        }
-        let profile = self.profile();
-        bench.send(
-            peer,
-            Message::Init(Init {
-                profile,
-                algorithm: Some(algorithm_number(self.algorithm)),
-                ..init(node)
-            }),
-        )
-    }
-
-    fn connect(self, bench: &mut Bench, peer: u64, node: u32) -> Outcome {
-        let actions = self.init(bench, peer, node);
-        if actions == [Action::Close { peer: PeerId(peer) }] {
-            return ClosedSilently;
-        }
-        match error_of(&actions[actions.len() - 1..]).unwrap() {
-            0 => Admitted,
-            code => Refused(ReplyErrorCode::from_number(code).unwrap()),
-        }
-    }
-
-    /// Connects as the only node of its cluster, which is then complete.
-    fn connect_alone(self, bench: &mut Bench, peer: u64) {
-        assert_eq!(self.connect(bench, peer, 1), Admitted);
-        report_nodes(bench, peer, &[1]);
-    }
-
-    /// Reports the settings of this client after a reload of corosync.conf.
-    fn reload(self, bench: &mut Bench, peer: u64) {
-        let profile = self.profile();
-        bench.send(
-            peer,
-            Message::Relay(Relay {
-                profile,
-                ..Relay::default()
-            }),
-        );
-    }
-}
-
-fn report_nodes(bench: &mut Bench, peer: u64, nodes: &[u32]) {
-    bench.send(peer, config(nodes));
-    bench.send(peer, membership(RingId::new(1, 8), nodes));
-}
-
-fn server() -> Bench {
-    with_tls(TlsSupport::Supported)
-}
-
-fn leave(bench: &mut Bench, peer: u64) {
-    bench.handle(Event::Gone { peer: PeerId(peer) });
-}
-
-/// Returns `next` with the registry that `bench` would have saved.
-fn restart(bench: &mut Bench, mut next: Bench) -> Bench {
-    assert!(bench.server.take_registry_changed());
-    let text = serde_json::to_vec(&bench.server.registry()).unwrap();
-    next.server
-        .restore_registry(StoredRegistry::from_text(&text).unwrap());
-    next
-}
 
 #[test]
 fn connected_certificate_excludes_plain_clients() {
@@ -168,9 +49,10 @@ fn invalid_request_displaces_nobody() {
 #[test]
 fn grant_of_displaced_client_must_expire() {
     let mut bench = server().with_nodes(&[1, 2]);
-    assert_eq!(C_ON.connect(&mut bench, 3, 1), Admitted);
+    let ring = RingId::new(1, 12);
+    assert_eq!(C_ON.in_ring(ring).connect(&mut bench, 3, 1), Admitted);
     bench.send(3, config(&[1, 2]));
-    let alone = bench.send(3, membership(RingId::new(1, 12), &[1]));
+    let alone = bench.send(3, membership(ring, &[1]));
     assert_eq!(announced(&alone), []);
     assert!(bench.granted().contains(&2));
     let mut votes = Vec::new();
@@ -377,8 +259,6 @@ fn server_without_tls_ignores_requirement() {
     assert_eq!(OFF.connect(&mut bench, 1, 1), Admitted);
 }
 
-const OTHER_ADDRESSES: Outcome = Refused(ReplyErrorCode::OtherAddresses);
-
 #[test]
 fn copy_is_refused_while_original_is_connected() {
     for (real, copy) in [(REQUIRED, CLONE), (OFF, STAGING)] {
@@ -446,11 +326,12 @@ fn plain_addresses_do_not_delay_certificate() {
 fn reconnect_does_not_change_registry() {
     let mut bench = server();
     assert_eq!(C_ON.connect(&mut bench, 1, 1), Admitted);
-    assert!(!bench.server.take_registry_changed());
     assert_eq!(REQUIRED.connect(&mut bench, 2, 2), Admitted);
     assert!(bench.server.take_registry_changed());
+    leave(&mut bench, 1);
     leave(&mut bench, 2);
     assert_eq!(REQUIRED.connect(&mut bench, 3, 2), Admitted);
+    assert_eq!(C_ON.connect(&mut bench, 4, 1), Admitted);
     assert!(!bench.server.take_registry_changed());
 }
 

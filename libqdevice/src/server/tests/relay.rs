@@ -105,6 +105,18 @@ fn plain_client_cannot_reach_verified_nodes() {
     assert_eq!(connect(&mut bench, 3, init(3)), []);
     assert_eq!(relays(&bench.send(2, text(b"hello"))), []);
     assert_eq!(relays(&bench.send(1, text(b"hello"))), []);
+
+    // Even a member of the ring only learns who is connected.
+    bench.handle(Event::Gone { peer: PeerId(2) });
+    bench.send(1, membership(RingId::new(1, 4), &[1, 2]));
+    let withheld = |node| from(node, Some(b"-"));
+    assert_eq!(
+        connect(&mut bench, 2, relaying(2)),
+        [(2, first()), (2, withheld(1))]
+    );
+    assert_eq!(relays(&bench.send(2, text(b"hello"))), [(1, withheld(2))]);
+    let left = bench.handle(Event::Gone { peer: PeerId(2) });
+    assert_eq!(relays(&left), [(1, from(2, Some(b"")))]);
 }
 
 /// Node 1 has a longer timeout than node 2, and may still have the vote of the crashed server.

@@ -1,7 +1,7 @@
 //! Plans the way of a cluster from `tls: off` to TLS.
 //!
-//! An arbiter disconnects the nodes without a certificate as soon as the first node uses one. Until
-//! the last node has followed, the quorum must therefore not depend on the vote.
+//! An arbiter of 4.0.0-rc.11 disconnects the nodes without a certificate as soon as the first node
+//! uses one. Until the last node has followed, the quorum must therefore not depend on the vote.
 
 use super::config;
 use crate::refusal::{START_COROSYNC, enrol, refuse};
@@ -83,11 +83,12 @@ impl Plan {
         if node.peers().is_empty() {
             return Ok(());
         }
-        let warning = "Once a node uses its certificate, the arbiter gives no vote to the nodes \
-                       that do not";
+        let warning = "Once a node uses its certificate, an arbiter of 4.0.0-rc.11 gives no vote \
+                       to the nodes that do not";
         if node.has_lasting_vote() && !new.is_quorate(new.votes().node_votes(), false) {
             self.questions.push(format!(
-                "{warning}. These nodes will have no quorum until you have run this command there."
+                "{warning}. They will have no quorum in that case until you have run this command \
+                 there."
             ));
         } else {
             self.notes.push(format!(
@@ -129,8 +130,8 @@ fn is_refused_by_all(node: Node<'_>, causes: &[FailureCause]) -> bool {
 
 /// Fails if this partition or another one may depend on the vote.
 fn check_all_nodes_up(node: Node<'_>, wish: &Join) -> Result<()> {
-    let reason = "All nodes must be up to turn on TLS, because those that do not use it yet lose \
-                  the vote";
+    let reason = "All nodes must be up to turn on TLS, because those that do not use it yet can \
+                  lose the vote";
     if node.corosync.is_none() && !wish.terms.connected.is_empty() {
         return refuse(reason, START_COROSYNC);
     }

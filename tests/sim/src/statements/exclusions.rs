@@ -35,8 +35,11 @@ pub(super) fn reasons() -> [Claim; 7] {
 }
 
 /// Returns the claims of the advice that begins the fix for one of these reasons.
-pub(super) fn advice() -> [Claim; 3] {
+pub(super) fn advice() -> [Claim; 4] {
     [
+        good("stop corosync-qdevice on all nodes of the copy", |it| {
+            it.truth.has_recent_namesake
+        }),
         good("restart corosync-qnetd on {a} with -s on", |it| {
             it.truth.arbiters[it.arbiter].tls == Unsupported
         }),

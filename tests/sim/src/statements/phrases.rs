@@ -188,6 +188,9 @@ pub(super) fn of_problem(problem: &Problem) -> Vec<Claim> {
     match problem {
         Problem::ClientRejected => vec![
             cause("is rejecting connections", refuses_client),
+            cause("is refusing a second cluster", |it| {
+                it.truth.has_recent_namesake
+            }),
             // The problem only concerns the members, so namesakes may still be rejected.
             good("is no longer rejecting connections", |it| {
                 !it.any(|it| is_refused(it) && it.is_in_cluster())

@@ -82,7 +82,11 @@ fn push(words: &mut Vec<Word>, word: &str, own: Option<usize>) {
         // The number in "and 2 others" is not a node id, but such a list has all nodes anyway.
         ("others", _) if matches!(words[..], [.., Word::Nodes(_)]) => return,
         (_, Some(id)) => id - 1,
-        _ if word.starts_with("192.0.2.1") => {
+        // The addresses of the nodes are below 100.
+        _ if word
+            .strip_prefix("192.0.2.")
+            .is_some_and(|it| it.len() == 3) =>
+        {
             let earlier = match words.last() {
                 Some(&Word::Arbiters(set)) => words.pop().map(|_| set),
                 _ => None,

@@ -91,10 +91,8 @@ fn namesake_is_a_reason_for_five_minutes() {
         at: 30_000,
         duration: 10_000,
         kind: FaultKind::Namesake(Namesake {
-            node: 0,
             is_copy: true,
-            is_c: false,
-            algorithm: Algorithm::FfSplit,
+            ..Namesake::plain(0, Algorithm::FfSplit)
         }),
     }];
     for (now, expected) in [(29_999, false), (339_999, true), (340_000, false)] {

@@ -183,7 +183,8 @@ impl Truth {
                 path.has_mismatch = world.has_mismatch(node, server);
                 path.lacks_certificate = world.verifies(server)
                     && !world.is_verified_by(node, server)
-                    && (host.has_verified_node || host.requires_tls);
+                    && (world.arbiters[server].owners.wants_certificate_of(node.id)
+                        || host.requires_tls);
             }
         }
         truth.add_connections(world, tap);
@@ -331,7 +332,7 @@ impl Machine {
             has_full_disk: node.full_disk > 0,
             is_congested: node.slow + node.congestion > 0,
             tls: node.tls.running,
-            has_new_addresses: node.ring_network > 0,
+            has_new_addresses: node.ring_file.has_new_addresses(),
             paths,
         }
     }

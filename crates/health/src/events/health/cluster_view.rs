@@ -11,8 +11,8 @@ use crate::Problem::{
     NodeApart, NodeMissing, NodeStopped,
 };
 use crate::judgement::{
-    ClusterDiagnosis, Condition, REJECTION_FIX, apart_fix, cluster_condition, lost_cluster_fix,
-    stopped_cluster_fix,
+    COPY_FIX, ClusterDiagnosis, Condition, REJECTION_FIX, apart_fix, both_sides, cluster_condition,
+    lost_cluster_fix, stopped_cluster_fix,
 };
 use libqdevice::base::{ClusterName, NodeId, NodeName, NodeNames, Time};
 use libqdevice::report::{ClusterReport, HealthLevel, NodeReport};
@@ -68,8 +68,9 @@ impl ClusterView<'_> {
             None => self.without_nodes(tracker),
         };
         // Anyone can cause a rejection, so it matters only while it can explain why a node is not
-        // connected.
-        if self.rejection.is_some() && (self.report.is_none() || self.found.may_be_rejected()) {
+        // connected. Only a client with the cluster's certificate counts as a copy.
+        let may_be_rejected = self.report.is_none() || self.found.may_be_rejected();
+        if self.rejection.is_some() && may_be_rejected || self.copy().is_some() {
             problems.push((ClientRejected, Urgency::Routine));
         }
         problems
@@ -129,6 +130,11 @@ impl ClusterView<'_> {
             });
         }
         problems
+    }
+
+    /// Describes both sides if the server is refusing a copy of the cluster.
+    fn copy(&self) -> Option<String> {
+        both_sides(self.report?)
     }
 
     fn nodes(&self) -> impl Iterator<Item = &NodeReport> {
@@ -208,8 +214,11 @@ impl Wording for ClusterView<'_> {
         let is_removed = |node| self.nodes().all(|one| one.id != node);
         match (problem, course) {
             (_, Ended) if problem.node().is_some_and(is_removed) => is("no longer configured"),
-            (ClientRejected, Lasting) => is("rejecting connections from the cluster")
-                .with_remark(self.rejection.unwrap_or("the log has the reason")),
+            (ClientRejected, Lasting) => match self.copy() {
+                Some(sides) => is("refusing a second cluster with this name").with_remark(sides),
+                None => is("rejecting connections from the cluster")
+                    .with_remark(self.rejection.unwrap_or("the log has the reason")),
+            },
             (ClientRejected, Unstable) => keeps("rejecting connections from the cluster"),
             (ClientRejected, Ended) => is("no longer rejecting connections"),
             (ClusterLost, Lasting) => {
@@ -256,6 +265,7 @@ impl Wording for ClusterView<'_> {
     fn advice(&self, problem: &Problem, course: Course, who: &str) -> String {
         let doctor = "run corosync-qdevice-tool doctor on";
         match (problem, course) {
+            (ClientRejected, _) if self.copy().is_some() => COPY_FIX.to_owned(),
             (ClientRejected, _) => REJECTION_FIX.to_owned(),
             (ClusterStopped, _) => stopped_cluster_fix(self.name),
             (ClusterLost, Lasting) => lost_cluster_fix(self.name),

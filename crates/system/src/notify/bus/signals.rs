@@ -100,6 +100,7 @@ pub fn signal(record: &Record) -> Option<(&'static str, Structure<'static>)> {
         EventKind::MembershipReported { .. }
         | EventKind::ConfigurationReported { .. }
         | EventKind::QuorumReported { .. }
+        | EventKind::AddressesChanged { .. }
         | EventKind::HealthReported
         | EventKind::UnplannedRestart
         | EventKind::DaemonStarted { .. }

@@ -1,0 +1,45 @@
+//! The problem of a cluster whose certificate is also used by clients that the arbiter refuses.
+
+use crate::checks::Finding;
+use crate::fix::by_hand;
+use libqdevice::report::{ClusterAddresses, ClusterReport, Code};
+use std::collections::BTreeSet;
+
+/// Returns the finding for `status` and `doctor`. `None` if no copy is being refused.
+pub fn copy_finding(report: &ClusterReport) -> Option<Finding> {
+    let text = format!(
+        "Two clusters use the name and the certificate of \"{}\": {}",
+        report.name.escape_debug(),
+        both_sides(report)?
+    );
+    Some(Finding::error(Code::NameShared, text, by_hand(COPY_FIX)))
+}
+
+/// Returns a clause with the addresses of both sides. `None` if no copy is being refused.
+pub(crate) fn both_sides(report: &ClusterReport) -> Option<String> {
+    let copy = report.refused_copy.as_ref()?;
+    Some(format!(
+        "the one at {} is connected and the one at {} is refused, but the arbiter cannot know \
+         which of them is the copy",
+        place(&copy.connected),
+        place(&copy.refused)
+    ))
+}
+
+/// Gives the ring addresses too if they differ from the hosts, as they do behind a NAT.
+fn place(addresses: &ClusterAddresses) -> String {
+    let list = |all: &BTreeSet<String>| Vec::from_iter(all.iter().map(String::as_str)).join(", ");
+    if addresses.ring.is_subset(&addresses.hosts) {
+        list(&addresses.hosts)
+    } else {
+        format!(
+            "{} with the ring {}",
+            list(&addresses.hosts),
+            list(&addresses.ring)
+        )
+    }
+}
+
+pub(crate) const COPY_FIX: &str = "stop corosync-qdevice on all nodes of the copy, and give that \
+    cluster another cluster_name before you start it again. If the original is the one that is \
+    refused, the arbiter admits it about 30 s later";

@@ -1,0 +1,105 @@
+//! Clients that have the certificate of a cluster, but are refused as copies of its nodes. The
+//! server cannot know which side is the copy, so it reports them. No decision depends on this.
+
+use super::candidate::host_of;
+use super::{Candidate, Cluster, MAX_NODES};
+use crate::base::{Millis, NodeId, RingAddresses, Time};
+use crate::report::{ClusterAddresses, RefusedCopy};
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+
+/// Last refused attempt for each node id.
+#[derive(Debug, Clone, Default)]
+pub(in crate::server) struct Copies(BTreeMap<NodeId, Attempt>);
+
+#[derive(Debug, Clone)]
+struct Attempt {
+    host: IpAddr,
+    addresses: Option<RingAddresses>,
+    at: Time,
+    /// Time after which the client has evidently stopped trying.
+    ends_at: Time,
+    /// False while the client may be a node that has rebooted before its old connection has ended.
+    is_copy: bool,
+}
+
+impl Copies {
+    /// Records a client that has no ring address in common with the connected nodes.
+    pub(in crate::server) fn on_other_addresses(&mut self, now: Time, client: &Candidate<'_>) {
+        self.record(now, client, |_| true);
+    }
+
+    /// Records a client whose node id is in use. It is a copy once the holder of that id has spoken
+    /// between two of its attempts.
+    pub(in crate::server) fn on_duplicate(
+        &mut self,
+        now: Time,
+        client: &Candidate<'_>,
+        holder_heard_at: Time,
+    ) {
+        self.record(now, client, |last| {
+            last.is_some_and(|last| last.is_copy || holder_heard_at > last.at)
+        });
+    }
+
+    fn record(
+        &mut self,
+        now: Time,
+        client: &Candidate<'_>,
+        is_copy: impl FnOnce(Option<&Attempt>) -> bool,
+    ) {
+        self.0.retain(|_, attempt| attempt.ends_at > now);
+        let last = self.0.get(&client.node);
+        let has_room = last.is_some() || self.0.len() < MAX_NODES;
+        let (Some(host), true) = (client.host(), client.is_verified() && has_room) else {
+            return;
+        };
+        let pause = Millis(client.heartbeat.0.saturating_mul(4)).max(MIN_PAUSE);
+        let attempt = Attempt {
+            host,
+            addresses: client.ring_addresses().cloned(),
+            at: now,
+            ends_at: now.after(pause),
+            is_copy: is_copy(last),
+        };
+        self.0.insert(client.node, attempt);
+    }
+
+    pub(super) fn on_admitted(&mut self, client: &Candidate<'_>) {
+        self.0
+            .retain(|node, attempt| (*node, Some(attempt.host)) != (client.node, client.host()));
+    }
+}
+
+impl Cluster {
+    /// Describes the clients that are still being refused as copies at the time `now`.
+    pub(in crate::server) fn refused_copy(&self, now: Time) -> Option<RefusedCopy> {
+        let attempts = self.copies.0.values();
+        let mut current = attempts
+            .filter(|it| it.is_copy && it.ends_at > now)
+            .peekable();
+        current.peek()?;
+        let refused = current.map(|it| (Some(it.host), it.addresses.as_ref()));
+        let sessions = self.sessions.values();
+        let connected = sessions.map(|it| (host_of(&it.address), it.ring_addresses()));
+        Some(RefusedCopy {
+            connected: addresses_of(connected),
+            refused: addresses_of(refused),
+        })
+    }
+}
+
+fn addresses_of<'a>(
+    clients: impl Iterator<Item = (Option<IpAddr>, Option<&'a RingAddresses>)>,
+) -> ClusterAddresses {
+    let mut all = ClusterAddresses::default();
+    for (host, ring) in clients {
+        all.hosts.extend(host.map(|host| host.to_string()));
+        let ring = ring.into_iter().flat_map(RingAddresses::iter);
+        all.ring.extend(ring.map(str::to_owned));
+    }
+    all
+}
+
+/// Shortest time without an attempt after which a client has stopped trying.
+const MIN_PAUSE: Millis = Millis(30_000);

@@ -1,0 +1,123 @@
+//! Tells the real nodes of a cluster from other clients of the same name, by what the connected
+//! nodes report about corosync's ring.
+
+use super::{Candidate, Cluster, Session};
+use crate::base::{Algorithm, NodeId, RingId};
+use crate::server::Refusal;
+use crate::vote::Member;
+
+impl Cluster {
+    /// Returns the connected nodes that are in `ring` and list another `node` as a member. Beside
+    /// verified nodes, the word of other clients does not count.
+    pub(in crate::server) fn vouchers(
+        &self,
+        node: NodeId,
+        ring: RingId,
+    ) -> impl Iterator<Item = &Session> {
+        let is_verified = self.is_verified();
+        self.clients().filter_map(move |(id, session, member)| {
+            let sees_node = id != node && member.ring == ring && member.membership.contains(node);
+            (sees_node && session.is_verified() == is_verified).then_some(session)
+        })
+    }
+
+    fn has_verified_voucher(&self, node: NodeId, member: &Member) -> bool {
+        self.vouchers(node, member.ring).any(Session::is_verified)
+    }
+
+    fn clients(&self) -> impl Iterator<Item = (NodeId, &Session, &Member)> {
+        let sessions = self.sessions();
+        sessions.filter_map(|(id, session)| Some((id, session, &**self.members.get(&id)?)))
+    }
+
+    /// Whether a client without a certificate must be admitted even if no node vouches for it. See
+    /// [`Candidate::keeps_vote_alone`].
+    pub(in crate::server) fn must_admit(&self, candidate: &Candidate<'_>) -> bool {
+        candidate.keeps_vote_alone() && self.algorithm == Algorithm::TwoNodeLms
+    }
+
+    /// Returns the clients that must make way for a candidate, each with the reason. There are none
+    /// if the candidate will be refused anyway.
+    pub(in crate::server) fn displaced_by(
+        &self,
+        candidate: &Candidate<'_>,
+    ) -> Vec<(NodeId, Refusal)> {
+        let mut displaced = Vec::new();
+        for (node, session, member) in self.clients() {
+            let is_weaker = candidate.is_verified() && !session.is_verified();
+            let is_rival = node == candidate.node || !self.has_same_rules(candidate);
+            if is_weaker && (is_rival || self.is_of_other_cluster(node, candidate)) {
+                displaced.push((node, Refusal::CertificateInUse));
+            } else if node == candidate.node && self.takes_id_back(session, member, candidate) {
+                displaced.push((node, Refusal::IdOfRingMember));
+            } else if is_rival {
+                return Vec::new();
+            }
+        }
+        displaced
+    }
+
+    /// Whether a connected client has a node of its own with a candidate's id, or other addresses.
+    fn is_of_other_cluster(&self, node: NodeId, candidate: &Candidate<'_>) -> bool {
+        let (Some(session), Some(member)) = (self.session(node), self.members.get(&node)) else {
+            return false;
+        };
+        let has_that_id =
+            member.ring != candidate.ring && member.membership.contains(candidate.node);
+        let lists = session.ring_addresses().zip(candidate.ring_addresses());
+        let has_other_addresses = lists.is_some_and(|(own, new)| own.are_all_different(new));
+        (has_that_id || has_other_addresses)
+            && !session.keeps_vote_alone
+            && !self.has_verified_voucher(node, member)
+    }
+
+    /// Whether the ring shows that a candidate is the real node, and the `holder` of its id is not.
+    ///
+    /// Only a node that was here before the holder can show that, because the nodes of a copy
+    /// vouch for one another too.
+    fn takes_id_back(&self, holder: &Session, member: &Member, candidate: &Candidate<'_>) -> bool {
+        let mut vouchers = self.vouchers(candidate.node, candidate.ring);
+        member.ring != candidate.ring
+            && candidate.protection >= holder.protection
+            && self.has_same_rules(candidate)
+            && !self.relay.has_process(candidate.node, candidate.init)
+            && vouchers.any(|voucher| voucher.peer < holder.peer)
+    }
+
+    fn has_same_rules(&self, candidate: &Candidate<'_>) -> bool {
+        candidate.algorithm == self.algorithm && candidate.tie_breaker == self.tie_breaker
+    }
+
+    pub(in crate::server) fn has_reported_ring(&self, node: NodeId) -> bool {
+        let member = self.members.get(&node);
+        member.is_some_and(|member| !member.membership.is_empty())
+    }
+
+    /// Returns the clients without a certificate that the node lists expose as strangers. The
+    /// server could not know this at an admission, because the lists follow it.
+    ///
+    /// The ring counts only for a `newcomer`, which has just reported its first one. Later, the
+    /// reports of real nodes disagree for a moment whenever the ring changes.
+    pub(in crate::server) fn strangers(&self, newcomer: Option<NodeId>) -> Vec<(NodeId, Refusal)> {
+        if !self.is_verified() {
+            return Vec::new();
+        }
+        let verified = || self.clients().filter(|(_, one, _)| one.is_verified());
+        let mut strangers = Vec::new();
+        for (node, session, member) in self.clients() {
+            if session.is_verified() || session.keeps_vote_alone {
+                continue;
+            }
+            let is_configured =
+                verified().any(|(_, _, real)| real.config.is_empty() || real.config.contains(node));
+            let has_id_of_real_node = newcomer == Some(node)
+                && verified().any(|(id, _, real)| {
+                    real.ring != member.ring && member.membership.contains(id)
+                });
+            if (!is_configured || has_id_of_real_node) && !self.has_verified_voucher(node, member) {
+                strangers.push((node, Refusal::CertificateInUse));
+            }
+        }
+        strangers
+    }
+}
