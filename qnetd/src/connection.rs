@@ -3,6 +3,7 @@ use crate::handshakes::Handshake;
 use crate::hub::{Admitted, SharedHub, address_text};
 use crate::joins::Joins;
 use crate::mailbox::Mail;
+use crate::parking::NewClient;
 use libqdevice::base::{Facts, Level};
 use libqdevice::server::{ClientCertificate, Event, PeerId};
 use libqdevice::wire::{JoinMessage, Malformed, SendFault};
@@ -56,8 +57,9 @@ struct Connection {
 }
 
 /// Serves a new client, unless there are too many. Must be called within a Tokio runtime.
-pub(crate) fn accept(hub: &SharedHub, stream: TcpStream, from: SocketAddr) {
-    let admitted = hub.lock().admit(from);
+pub(crate) fn accept(hub: &SharedHub, client: NewClient) {
+    let NewClient { stream, from, slot } = client;
+    let admitted = hub.lock().admit(from, slot);
     if let Some(client) = admitted {
         let hub = hub.clone();
         tokio::spawn(Connection { client, from, hub }.run(stream));
@@ -357,8 +359,8 @@ mod tests {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let client = TcpStream::connect(listener.local_addr().unwrap());
         let (client, accepted) = tokio::join!(client, listener.accept());
-        let (stream, address) = accepted.unwrap();
-        super::accept(&hub, stream, address);
+        let ((stream, from), slot) = (accepted.unwrap(), None);
+        super::accept(&hub, super::NewClient { stream, from, slot });
         // An unknown option of 30,000 bytes.
         let option = [&[0x7f, 0xff, 0x75, 0x30][..], &vec![0; 30_000]];
         let long = Message::EchoRequest(Echo::received(None, option.concat()));

@@ -1,5 +1,6 @@
 use crate::handshakes::Load;
-use crate::parking::Parking;
+use crate::hub::SharedHub;
+use crate::parking::{NewClient, Parking};
 use libqdevice::base::{Level, Millis};
 use qdevice_system::daemon_options::qnetd::{Family, Listen};
 use qdevice_system::log::{counted, tell, tell_of};
@@ -12,7 +13,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener as StdListene
 use std::task::{Context, Poll};
 use std::time::Duration;
 use std::{io, thread};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpListener;
 use tokio::task::{JoinHandle, unconstrained};
 use tokio::time::sleep;
 
@@ -70,8 +71,6 @@ fn bind(listen: &Listen, backlog: u32) -> io::Result<StdListener> {
     Err(last)
 }
 
-type Client = (TcpStream, SocketAddr);
-
 /// The listening socket.
 #[derive(Debug)]
 pub(crate) struct Listener {
@@ -80,7 +79,7 @@ pub(crate) struct Listener {
     /// Empty task, queued after the last batch. Once it has run, so have the tasks before it.
     turn: Option<JoinHandle<()>>,
     load: Load,
-    parked: Parking<Client>,
+    parking: Parking,
 }
 
 impl Listener {
@@ -91,7 +90,7 @@ impl Listener {
             pause: AcceptBackoff::default(),
             turn: None,
             load,
-            parked: Parking::new(),
+            parking: Parking::default(),
         })
     }
 
@@ -100,8 +99,8 @@ impl Listener {
     /// After a full batch, it first lets all waiting tasks run. Otherwise a storm would make their
     /// queue ever longer, and the heartbeats of connected nodes would wait behind it.
     ///
-    /// `room` is the number of file descriptors that parked connections may use.
-    pub(crate) async fn accept(&mut self, accepted: &mut Vec<Client>, room: usize) {
+    /// `hub` limits the connections that wait during an overload, and knows which need TLS.
+    pub(crate) async fn accept(&mut self, accepted: &mut Vec<NewClient>, hub: &SharedHub) {
         if let Some(turn) = &mut self.turn {
             // An empty task cannot fail.
             let _ = turn.await;
@@ -109,29 +108,42 @@ impl Listener {
         }
         while accepted.is_empty() {
             self.pause.over().await;
-            if self.parked.len() == 0 && !self.load.is_too_high() {
+            if self.parking.len() == 0 && !self.load.is_too_high() {
                 poll_fn(|cx| self.poll_clients(cx, accepted, ACCEPT_BATCH)).await;
                 continue;
             }
-            let limit = room.saturating_sub(self.parked.len()).min(PARKING_BATCH);
-            let mut new = Vec::new();
-            let _: Poll<()> = unconstrained(poll_fn(|cx| {
-                Poll::Ready(self.poll_clients(cx, &mut new, limit))
-            }))
-            .await;
-            let closed = self.parked.add(new);
-            if closed > 0 {
-                let text = "Closing new connections, because too many clients are starting TLS at the same time. They will try again";
-                tell_of(Level::Warning, &counted("overloaded"), &text);
-            }
-            if self.load.is_too_high() {
+            self.park_new_clients(hub).await;
+            let is_plain = |request: &_| hub.lock().server().expects_plain_text(request);
+            accepted.extend(self.parking.take_plain(is_plain));
+            if !self.load.is_too_high() {
+                accepted.extend(self.parking.take_newest(ACCEPT_BATCH));
+            } else if accepted.is_empty() {
                 sleep(PARKING_INTERVAL).await;
-            } else {
-                accepted.extend(self.parked.take_newest(ACCEPT_BATCH));
             }
         }
-        if accepted.len() == ACCEPT_BATCH {
+        if accepted.len() >= ACCEPT_BATCH {
             self.turn = Some(tokio::spawn(async {}));
+        }
+    }
+
+    async fn park_new_clients(&mut self, hub: &SharedHub) {
+        let room = hub.lock().room();
+        // New clients need file descriptors too, because some of them will not have to wait.
+        if self.parking.close_oldest(room.saturating_sub(ACCEPT_BATCH)) > 0 {
+            let text = "Closing new connections, because too many clients are starting TLS at the same time. They will try again";
+            tell_of(Level::Warning, &counted("overloaded"), &text);
+        }
+        let limit = room.saturating_sub(self.parking.len()).min(PARKING_BATCH);
+        let mut new = Vec::new();
+        let _: Poll<()> = unconstrained(poll_fn(|cx| {
+            Poll::Ready(self.poll_clients(cx, &mut new, limit))
+        }))
+        .await;
+        for mut client in new {
+            client.slot = hub.lock().reserve(client.from);
+            if client.slot.is_some() {
+                self.parking.add(client);
+            }
         }
     }
 
@@ -139,12 +151,15 @@ impl Listener {
     fn poll_clients(
         &mut self,
         cx: &mut Context<'_>,
-        clients: &mut Vec<Client>,
+        clients: &mut Vec<NewClient>,
         limit: usize,
     ) -> Poll<()> {
         while clients.len() < limit {
             match self.socket.poll_accept(cx) {
-                Poll::Ready(Ok(client)) => clients.push(client),
+                Poll::Ready(Ok((stream, from))) => {
+                    let slot = None;
+                    clients.push(NewClient { stream, from, slot });
+                }
                 Poll::Ready(Err(error)) => {
                     self.pause.begin("connection", &error);
                     break;
@@ -235,7 +250,33 @@ const PARKING_INTERVAL: Duration = Duration::from_millis(20);
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::event_publisher::EventPublisher;
+    use crate::handshakes::{MAX_WAITING, Waiting};
+    use crate::hub::Hub;
+    use libqdevice::base::TlsSupport;
+    use libqdevice::server::{QnetdSettings, Server, ServerConfig};
+    use libqdevice::wire::{Message, PreInit};
+    use qdevice_health::events::{RejectionLimit, Source};
+    use std::io::Write as _;
     use std::net::TcpStream as StdStream;
+    use tokio::net::TcpStream;
+    use tokio::time::timeout;
+
+    /// Returns a hub whose clients may use `descriptors` less 64.
+    fn hub(descriptors: usize) -> SharedHub {
+        let server = Server::new(ServerConfig::default());
+        let publisher = EventPublisher::new(Source::Qnetd, RejectionLimit::default());
+        let settings = QnetdSettings::default();
+        Hub::new(server, &settings, None, None, publisher, descriptors).shared()
+    }
+
+    /// Returns a listener that is overloaded until the last value is dropped.
+    fn overloaded() -> (Listener, SocketAddr, Vec<Waiting>) {
+        let socket = bind_to((Ipv4Addr::LOCALHOST, 0).into(), 4096).unwrap();
+        let (address, load) = (socket.local_addr().unwrap(), Load::default());
+        let waiting = (0..=MAX_WAITING).map(|_| load.add()).collect();
+        (Listener::serve(socket, load).unwrap(), address, waiting)
+    }
 
     fn listen(family: Family, host: Option<&str>) -> StdListener {
         let host = host.map(str::to_owned);
@@ -295,7 +336,6 @@ mod tests {
 
     #[test]
     fn backlog_holds_100_connections() {
-        use libqdevice::server::QnetdSettings;
         use std::time::Duration;
         let only_v4 = Listen {
             family: Family::V4,
@@ -319,43 +359,68 @@ mod tests {
         let connect = |_| std::net::TcpStream::connect(address).unwrap();
         let _clients: Vec<_> = (0..=ACCEPT_BATCH).map(connect).collect();
         let mut listener = Listener::serve(socket, Load::default()).unwrap();
-        listener.accept(&mut Vec::new(), 0).await;
+        listener.accept(&mut Vec::new(), &hub(1064)).await;
         assert!(listener.turn.is_some());
 
         // These are more tasks than the runtime polls before it returns to the main loop.
         let tasks: Vec<_> = (0..1000).map(|_| tokio::spawn(async {})).collect();
         listener.turn = Some(tokio::spawn(async {}));
-        listener.accept(&mut Vec::new(), 0).await;
+        listener.accept(&mut Vec::new(), &hub(1064)).await;
         assert!(tasks.iter().all(JoinHandle::is_finished));
     }
 
     #[tokio::test]
     async fn overload_defers_clients_and_serves_the_newest() {
-        let socket = listen(Family::V4, Some("127.0.0.1"));
-        let address = socket.local_addr().unwrap();
-        let load = Load::default();
-        let mut listener = Listener::serve(socket, load.clone()).unwrap();
-        let waiting: Vec<_> = (0..=crate::handshakes::MAX_WAITING)
-            .map(|_| load.add())
-            .collect();
+        let ((mut listener, address, waiting), hub) = (overloaded(), hub(1064));
         let (mut accepted, mut clients) = (Vec::new(), Vec::new());
         for _ in 0..=ACCEPT_BATCH {
             clients.push(TcpStream::connect(address).await.unwrap());
-            let attempt = listener.accept(&mut accepted, 100);
-            assert!(
-                tokio::time::timeout(Duration::from_millis(1), attempt)
-                    .await
-                    .is_err()
-            );
+            let attempt = listener.accept(&mut accepted, &hub);
+            assert!(timeout(Duration::from_millis(1), attempt).await.is_err());
         }
         drop(waiting);
-        listener.accept(&mut accepted, 100).await;
+        listener.accept(&mut accepted, &hub).await;
         let has = |client: &TcpStream| {
-            accepted
-                .iter()
-                .any(|(_, from)| *from == client.local_addr().unwrap())
+            let from = client.local_addr().unwrap();
+            accepted.iter().any(|one| one.from == from)
         };
         assert!(!has(&clients[0]) && has(&clients[ACCEPT_BATCH]));
+    }
+
+    #[tokio::test]
+    async fn overload_does_not_defer_node_without_tls() {
+        let (mut listener, address, _waiting) = overloaded();
+        let [_, plain, _] = [
+            TlsSupport::Supported,
+            TlsSupport::Unsupported,
+            TlsSupport::Required,
+        ]
+        .map(|tls| {
+            let request = Message::PreInit(PreInit {
+                tls: Some(tls),
+                ..PreInit::new(1, "K")
+            });
+            let mut client = StdStream::connect(address).unwrap();
+            client.write_all(&request.encode(512).unwrap()).unwrap();
+            client
+        });
+        let (mut accepted, hub) = (Vec::new(), hub(1064));
+        let attempt = listener.accept(&mut accepted, &hub);
+        timeout(Duration::from_secs(20), attempt).await.unwrap();
+        let served: Vec<_> = accepted.iter().map(|client| client.from).collect();
+        assert_eq!(served, [plain.local_addr().unwrap()]);
+        assert_eq!(listener.parking.len(), 2);
+    }
+
+    #[tokio::test]
+    async fn parked_connections_count_for_their_address() {
+        let ((mut listener, address, _waiting), hub) = (overloaded(), hub(576));
+        let connect = |_| StdStream::connect(address).unwrap();
+        let _clients: Vec<_> = (0..300).map(connect).collect();
+        let mut accepted = Vec::new();
+        let attempt = listener.accept(&mut accepted, &hub);
+        assert!(timeout(Duration::from_millis(200), attempt).await.is_err());
+        assert_eq!(listener.parking.len(), 256);
     }
 
     #[test]

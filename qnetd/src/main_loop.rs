@@ -65,7 +65,6 @@ impl MainLoop {
         tokio::pin!(stop);
         let state_file = loop {
             let deadline = hub.lock().set_alarm();
-            let room = hub.lock().room();
             tokio::select! {
                 biased;
                 state_file = &mut stop => break state_file,
@@ -100,11 +99,11 @@ impl MainLoop {
                     hub.lock().take(incoming);
                     yield_now().await;
                 }
-                () = listener.accept(&mut accepted, room) => {
+                () = listener.accept(&mut accepted, &hub) => {
                     // Handle disconnects first: they free slots for the new clients.
                     yield_now().await;
-                    for (stream, address) in accepted.drain(..) {
-                        accept(&hub, stream, address);
+                    for client in accepted.drain(..) {
+                        accept(&hub, client);
                     }
                 }
             }

@@ -280,10 +280,18 @@ impl Hub {
         self.handle(event);
     }
 
-    /// Adds a client unless there are too many.
-    pub(crate) fn admit(&mut self, from: SocketAddr) -> Option<Admitted> {
-        let connected = self.clients.len();
-        let slot = self.connection_limit.reserve(connected, from.ip())?;
+    /// Counts a new connection against the limits. `None` if it has to be closed.
+    pub(crate) fn reserve(&self, from: SocketAddr) -> Option<connection_limit::Slot> {
+        self.connection_limit.reserve(self.clients.len(), from.ip())
+    }
+
+    /// Adds a client unless there are too many. `slot` is the one that it has reserved, if any.
+    pub(crate) fn admit(
+        &mut self,
+        from: SocketAddr,
+        slot: Option<connection_limit::Slot>,
+    ) -> Option<Admitted> {
+        let slot = slot.or_else(|| self.reserve(from))?;
         let peer = PeerId(self.next_peer);
         self.next_peer += 1;
         let (sender, mailbox) = mailbox(self.limits.queued.clamp(MAILBOX_MIN, MAILBOX_MAX));
