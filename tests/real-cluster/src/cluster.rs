@@ -356,6 +356,11 @@ impl Cluster {
         })
     }
 
+    /// Chooses the programs for the daemons and tools that start from now on.
+    pub fn set_programs(&mut self, programs: &Programs) {
+        self.programs = programs.clone();
+    }
+
     /// Sets the options of every qdevice started from now on; the default is `-f -d`.
     pub fn set_qdevice_options(&mut self, options: &[&str]) {
         self.qdevice_options = options.iter().map(ToString::to_string).collect();

@@ -69,6 +69,11 @@ const COMPARE: &[(&str, &str)] = &[
         "latest-release",
         r#"JOBS=9 RESULTS="$TEST_LOGS/compared" tests/released/compare.sh "$(tests/released/latest.sh)" "$PROGRAMS""#,
     ),
+    (
+        "rolling-update",
+        r#"RELEASE_PROGRAMS=$(tests/released/build.sh "$(tests/released/latest.sh)" --bins) \
+            "$BUILT/real-cluster" run --exact --scenario ring-update --pairing ours-ours --programs "$PROGRAMS" --keep "$TEST_LOGS""#,
+    ),
     // Outages of 1 to 15 s under Pacemaker. One that looks worse than with C gets up to ten runs on
     // each side, all of which count.
     (
@@ -102,6 +107,8 @@ const SEARCH: &[(&str, &str)] = &[
     ("sim-statements", "cargo run --profile campaign -p sim -- --from $SEED --worlds 500 --statements"),
     // TLS settings that differ and change, and other clusters with the same name.
     ("sim-tls", "cargo run --profile campaign -p sim -- --from $SEED --worlds 2000 --tls"),
+    // corosync.conf changes on one node at a time, beside clones.
+    ("sim-edits", "cargo run --profile campaign -p sim -- --from $SEED --worlds 2000 --edits"),
     ("sim-tls-statements", "cargo run --profile campaign -p sim -- --from $SEED --worlds 500 --tls --statements"),
     // Random calls after which the guards of node and arbiter allow split brain.
     ("guards", "GUARD_FROM=$SEED GUARD_WALKS=5000 cargo test --profile campaign -p model --test guards walk"),

@@ -50,7 +50,7 @@ fn without_certificates(stage: &Stage<'_>) -> Result<Outcome> {
         cluster.wait_for_all_votes()?;
 
         let before = conf_of(cluster, 1)?;
-        expect_warning(cluster, 1, &join, "gives no vote to the nodes that do not")?;
+        expect_warning(cluster, 1, &join, "Run this command on every node now")?;
         ensure!(conf_of(cluster, 1)? == before, "a dry run has changed n1");
         turn_on(cluster, &join)
     })

@@ -238,6 +238,11 @@ fn rename(stage: &Stage<'_>) -> Result<Outcome> {
         }
         on_node(cluster, 1, &join)?;
         expect_state(&on_node(cluster, 2, &join)?, "voting")?;
+        // The guide's last step must find the old key, and leave the new one.
+        for id in [1, 2] {
+            let remove = format!("rm -r {NODE_DB}.old-* && test -e {NODE_DB}/key4.db");
+            shell(cluster, cluster.node(id)?.host(), &remove)?;
+        }
         split(cluster, &[1], &[2], &[1])
     })
 }

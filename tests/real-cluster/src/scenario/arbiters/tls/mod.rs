@@ -3,8 +3,11 @@
 //! Also tests rejected connections. The cases in this file use one cluster with a single node, and
 //! restart only the two daemons.
 
+mod clones;
 mod mismatch;
 mod namesakes;
+mod neighbour;
+mod ring_members;
 mod turns;
 
 use crate::clock::Moment;
@@ -70,6 +73,8 @@ pub(super) fn scenarios() -> Vec<Scenario> {
     ];
     scenarios.extend(mismatch::scenarios());
     scenarios.extend(namesakes::scenarios());
+    scenarios.extend(clones::scenarios());
+    scenarios.extend(ring_members::scenarios());
     scenarios
 }
 
