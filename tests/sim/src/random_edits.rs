@@ -43,8 +43,8 @@ impl Plan {
         for node in 0..nodes {
             let edit = FaultKind::EditNode(node, NodeEdit::Spell(spelling));
             script.add(0, FOR_GOOD, edit);
+            script.add(1, 1, FaultKind::Reload(node));
         }
-        script.add(1, 1, FaultKind::Reload(0));
         script.at = script.rng.between(10_000, 30_000);
         for _ in 0..=script.rng.below(3) {
             script.roll_out_edit();

@@ -6,7 +6,7 @@
 # assertion does not count, because it may have come with the fix. The check of all small
 # corosync.conf files must find a fault whose name begins with "advice", and the model checker one
 # whose name begins with "model" or "agreement". The rule about statements must find one whose name
-# begins with "says", and the worlds of --tls one whose name begins with "tls".
+# begins with "says", and the worlds of --tls and --edits those that begin with "tls" and "ring".
 # shellcheck disable=SC2317 # The searches are called through a variable.
 set -eu
 unset CDPATH
@@ -28,6 +28,8 @@ search_worlds() {
 search_statements() { search_worlds --statements; }
 
 search_tls_worlds() { search_worlds --tls; }
+
+search_edits() { search_worlds --edits; }
 
 search_files() {
     cargo test -p qdevice-system --lib no_advice_allows_split_brain 2>&1 | grep -A 1 'panicked at' | tail -n 1 | grep .
@@ -59,6 +61,7 @@ for name; do
     advice*) search=search_files ;;
     agreement*) search=search_agreements ;;
     model*) search=search_states ;;
+    ring*) search=search_edits ;;
     says*) search=search_statements ;;
     tls*) search=search_tls_worlds ;;
     *) search=search_worlds ;;

@@ -19,34 +19,20 @@ struct Attempt {
     at: Time,
     /// Time after which the client has evidently stopped trying.
     ends_at: Time,
-    /// False while the client may be a node that has rebooted before its old connection has ended.
+    /// False while the client may be a node that has rebooted before the old connections have ended.
     is_copy: bool,
 }
 
 impl Copies {
-    /// Records a client that has no ring address in common with the connected nodes.
-    pub(in crate::server) fn on_other_addresses(&mut self, now: Time, client: &Candidate<'_>) {
-        self.record(now, client, |_| true);
-    }
-
-    /// Records a client whose node id is in use. It is a copy once the holder of that id has spoken
+    /// Records a client that has other addresses than the connected nodes, or the id of one.
+    ///
+    /// `heard_at` is the time of their last message. The client is a copy once they have spoken
     /// between two of its attempts.
-    pub(in crate::server) fn on_duplicate(
+    pub(in crate::server) fn on_refused(
         &mut self,
         now: Time,
         client: &Candidate<'_>,
-        holder_heard_at: Time,
-    ) {
-        self.record(now, client, |last| {
-            last.is_some_and(|last| last.is_copy || holder_heard_at > last.at)
-        });
-    }
-
-    fn record(
-        &mut self,
-        now: Time,
-        client: &Candidate<'_>,
-        is_copy: impl FnOnce(Option<&Attempt>) -> bool,
+        heard_at: Time,
     ) {
         self.0.retain(|_, attempt| attempt.ends_at > now);
         let last = self.0.get(&client.node);
@@ -60,7 +46,7 @@ impl Copies {
             addresses: client.ring_addresses().cloned(),
             at: now,
             ends_at: now.after(pause),
-            is_copy: is_copy(last),
+            is_copy: last.is_some_and(|last| last.is_copy || heard_at > last.at),
         };
         self.0.insert(client.node, attempt);
     }

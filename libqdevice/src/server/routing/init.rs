@@ -135,17 +135,15 @@ impl Parts {
             return;
         };
         self.clusters.change(id, |cluster| {
-            let holder = cluster.peer_of(client.node);
-            let holder = holder.and_then(|peer| self.connections.get(peer));
-            if refusal.code() == ReplyErrorCode::OtherAddresses {
-                cluster.copies_mut().on_other_addresses(turn.now, client);
-            } else if let (Refusal::DuplicateNodeId, Some(holder)) = (refusal, holder) {
-                if !cluster.relay().has_process(client.node, client.init) {
-                    let heard_at = holder.contact().last_heard;
-                    cluster
-                        .copies_mut()
-                        .on_duplicate(turn.now, client, heard_at);
-                }
+            let is_duplicate = refusal == Refusal::DuplicateNodeId
+                && !cluster.relay().has_process(client.node, client.init);
+            let has_other_addresses = refusal.code() == ReplyErrorCode::OtherAddresses;
+            let rivals = cluster
+                .sessions()
+                .filter(|(node, _)| has_other_addresses || is_duplicate && *node == client.node)
+                .filter_map(|(_, session)| self.connections.get(session.peer()));
+            if let Some(heard_at) = rivals.map(|it| it.contact().last_heard).max() {
+                cluster.copies_mut().on_refused(turn.now, client, heard_at);
             }
         });
     }

@@ -286,9 +286,14 @@ fn reports_copy_while_it_keeps_trying() {
     };
     let mut bench = beside(ON, ON);
     let [plain, clone] = [STAGING, CLONE].map(|it| it.in_ring(OTHER_RING).from(OTHER_HOST));
-    assert_eq!(plain.connect(&mut bench, 3, 2), NO_CERTIFICATE);
-    assert_eq!(copy_after(&mut bench, 0), None);
-    assert_eq!(clone.connect(&mut bench, 4, 2), OTHER_ADDRESSES);
+    for peer in [3, 4] {
+        assert_eq!(plain.connect(&mut bench, peer, 2), NO_CERTIFICATE);
+        assert_eq!(copy_after(&mut bench, 1), None);
+    }
+    // The connected node may be dead, and the client may be that cluster at its new addresses.
+    assert_eq!(clone.connect(&mut bench, 5, 2), OTHER_ADDRESSES);
+    assert_eq!(copy_after(&mut bench, 1), None);
+    assert_eq!(clone.connect(&mut bench, 6, 2), OTHER_ADDRESSES);
     let expected = RefusedCopy {
         connected: addresses("192.0.2.1", REAL),
         refused: addresses(OTHER_HOST, COPY),

@@ -38,7 +38,7 @@ pub(super) fn reasons() -> [Claim; 7] {
 pub(super) fn advice() -> [Claim; 4] {
     [
         good("stop corosync-qdevice on all nodes of the copy", |it| {
-            it.truth.has_recent_namesake
+            it.truth.has_recent_copy
         }),
         good("restart corosync-qnetd on {a} with -s on", |it| {
             it.truth.arbiters[it.arbiter].tls == Unsupported

@@ -34,7 +34,9 @@ fn missed_recovery(setting: &Setting<'_>, said: &Announced<'_>) -> Option<&'stat
         let length = length + setting.allowance.transit;
         setting.history.has_lasted(setting.now, length, |truth| {
             let mut nodes = truth.nodes.iter();
-            truth.is_whole() && nodes.all(|node| !node.fails_heuristics)
+            // A refused copy is a problem of the cluster, but only the arbiter knows of it.
+            let sees_copy = truth.has_recent_copy && matches!(setting.speaker, Speaker::Arbiter(_));
+            truth.is_whole() && !sees_copy && nodes.all(|node| !node.fails_heuristics)
         })
     };
     let is_healthy = said.state == HealthState::Healthy;

@@ -189,7 +189,7 @@ pub(super) fn of_problem(problem: &Problem) -> Vec<Claim> {
         Problem::ClientRejected => vec![
             cause("is rejecting connections", refuses_client),
             cause("is refusing a second cluster", |it| {
-                it.truth.has_recent_namesake
+                it.truth.has_recent_copy
             }),
             // The problem only concerns the members, so namesakes may still be rejected.
             good("is no longer rejecting connections", |it| {

@@ -103,6 +103,23 @@ fn namesake_is_a_reason_for_five_minutes() {
 }
 
 #[test]
+fn only_namesake_with_certificate_is_a_problem() {
+    for is_copy in [false, true] {
+        let mut world = world();
+        world.plan.faults = vec![Fault {
+            at: 0,
+            duration: u64::MAX,
+            kind: FaultKind::Namesake(Namesake {
+                is_copy,
+                ..Namesake::plain(0, Algorithm::FfSplit)
+            }),
+        }];
+        let phrase = "stop corosync-qdevice on all nodes of the copy";
+        assert_eq!(holds(phrase, Speaker::Arbiter(0), &truth(&world)), is_copy);
+    }
+}
+
+#[test]
 fn denial_ends_when_daemon_hears_of_next_ring() {
     let phrase = "was denied the vote by {a}";
     let mut world = world();

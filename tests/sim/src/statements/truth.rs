@@ -132,20 +132,27 @@ pub(super) struct Truth {
     pub(super) arbiters: [Host; MAX_ARBITERS],
     /// Whether a node of another cluster with the same name has run within [`REJECTION_PAUSE`].
     pub(super) has_recent_namesake: bool,
+    /// Whether such a node has had the certificate.
+    pub(super) has_recent_copy: bool,
     node_count: usize,
     arbiter_count: usize,
 }
 
 impl Truth {
     pub(super) fn of(world: &World, tap: &Tap) -> Self {
+        let mut recent_namesakes = world.plan.faults.iter().filter_map(|fault| {
+            let length = fault.duration.saturating_add(REJECTION_PAUSE);
+            let is_recent = (fault.at..fault.at.saturating_add(length)).contains(&world.now);
+            match fault.kind {
+                FaultKind::Namesake(namesake) if is_recent => Some(namesake),
+                _ => None,
+            }
+        });
         let mut truth = Self {
             nodes: Default::default(),
             arbiters: Default::default(),
-            has_recent_namesake: world.plan.faults.iter().any(|fault| {
-                let length = fault.duration.saturating_add(REJECTION_PAUSE);
-                matches!(fault.kind, FaultKind::Namesake(_))
-                    && (fault.at..fault.at.saturating_add(length)).contains(&world.now)
-            }),
+            has_recent_namesake: recent_namesakes.clone().next().is_some(),
+            has_recent_copy: recent_namesakes.any(|namesake| namesake.is_copy),
             node_count: world.nodes.len(),
             arbiter_count: world.arbiters.len(),
         };
