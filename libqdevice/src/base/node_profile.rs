@@ -41,15 +41,19 @@ impl NodeProfile {
 pub struct RingAddresses(Arc<str>);
 
 impl RingAddresses {
-    /// Creates a list without loopback addresses, because every machine has those. A client may
-    /// send anything, so the list is cut to a fixed size.
+    /// Creates a list, which is cut to a fixed size because a client may send anything.
+    ///
+    /// The list is empty if it would have a loopback address. A node then resolves its own name
+    /// differently from its peers, so its list says nothing about its cluster.
     pub fn new(addresses: impl IntoIterator<Item = IpAddr>) -> Self {
-        let sorted: BTreeSet<String> = addresses
-            .into_iter()
-            .map(|address| address.to_canonical())
-            .filter(|address| !address.is_loopback() && !address.is_unspecified())
-            .map(|address| address.to_string())
-            .collect();
+        let mut sorted = BTreeSet::new();
+        for address in addresses {
+            let address = address.to_canonical();
+            if address.is_loopback() || address.is_unspecified() {
+                return Self::default();
+            }
+            sorted.insert(address.to_string());
+        }
         let kept: Vec<String> = sorted.into_iter().take(MAX_ADDRESSES).collect();
         Self(kept.join(" ").into())
     }
@@ -123,8 +127,10 @@ mod tests {
     }
 
     #[test]
-    fn omits_addresses_that_every_machine_has() {
-        assert!(list("127.0.0.1 127.0.1.1 ::1 0.0.0.0").is_empty());
+    fn list_with_loopback_address_is_unknown() {
+        for own in ["127.0.0.1", "127.0.1.1", "::1", "0.0.0.0"] {
+            assert!(list(&format!("{own} 192.0.2.2")).is_empty());
+        }
     }
 
     #[test]

@@ -7,8 +7,8 @@
 use super::cluster::{Candidate, Cluster, MAX_NODES, Session};
 use super::{Refusal, ServerConfig};
 use crate::base::{
-    Change, ClusterName, Diagnostic, Millis, NodeId, RingAddresses, StoredFault, Time, TlsSupport,
-    parse_stored,
+    Change, ClusterName, Diagnostic, Millis, NodeId, RingAddresses, RingId, StoredFault, Time,
+    TlsSupport, parse_stored,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -35,7 +35,7 @@ struct Entry {
     /// Whether the nodes know this server as one without an identity, because they first met it
     /// with `-s off`.
     is_anonymous: bool,
-    /// Last admission of each node id, oldest first. A displaced client is removed.
+    /// Last admission of each node id, oldest first.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     nodes: Vec<Origin>,
 }
@@ -46,15 +46,28 @@ struct Origin {
     id: NodeId,
     host: IpAddr,
     is_verified: bool,
+    /// Its ring, if it has been displaced since.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    displaced_in: Option<RingId>,
 }
 
 impl Origin {
     fn of(candidate: &Candidate<'_>) -> Option<Self> {
         Some(Self {
             id: candidate.node,
-            host: candidate.host()?,
+            host: candidate.place().host?,
             is_verified: candidate.is_verified(),
+            displaced_in: None,
         })
+    }
+
+    /// Whether a candidate is this node, which has worked without a certificate before.
+    ///
+    /// A real node is only displaced if its report was outdated, so it returns with another ring.
+    fn is_plain_return(&self, candidate: &Candidate<'_>) -> bool {
+        !self.is_verified
+            && Some(self.host) == candidate.place().host
+            && self.displaced_in != Some(candidate.ring)
     }
 }
 
@@ -79,8 +92,9 @@ impl Registry {
         let last = entry.and_then(|it| it.nodes.iter().find(|one| one.id == candidate.node));
         let is_real = cluster.is_some_and(|cluster| is_ring_member(cluster, candidate, last));
         if let (false, Some(cluster)) = (is_verified, cluster) {
-            // In a split, no node can vouch for one that has always worked without a certificate.
-            let is_returning = last.is_some_and(|last| Some(*last) == Origin::of(candidate));
+            // In a split, no node can vouch for one that works without a certificate.
+            let is_returning = last.is_some_and(|last| last.is_plain_return(candidate))
+                && cluster.may_be_configured(candidate.node);
             if cluster.is_verified() && !(is_real || is_returning || cluster.must_admit(candidate))
             {
                 return Err(Refusal::CertificateInUse);
@@ -94,12 +108,13 @@ impl Registry {
         };
         // The statements of unverified clients count only where nobody has a certificate.
         let needs_certificate = is_verified || cluster.is_some_and(Cluster::is_verified);
-        let mut lists = sessions(cluster)
+        let mut places = sessions(cluster)
             .filter(|session| session.is_verified() == needs_certificate)
-            .filter_map(Session::ring_addresses)
+            .map(Session::place)
+            .filter(|place| place.ring_addresses.is_some())
             .peekable();
-        if lists.peek().is_some() {
-            if lists.all(|list| list.are_all_different(own)) {
+        if places.peek().is_some() {
+            if places.all(|place| place.is_foreign_to(candidate.place())) {
                 return Err(Refusal::OtherAddresses);
             }
             return Ok(());
@@ -107,9 +122,7 @@ impl Registry {
         let is_stranger = entry.is_some_and(|entry| {
             (entry.is_verified || !is_verified) && entry.addresses.are_all_different(own)
         });
-        // A node that has moved connects from a new host, so the ring alone must do here.
-        let voucher = cluster.and_then(|it| it.vouchers(candidate.node, candidate.ring).next());
-        if is_stranger && voucher.is_none() {
+        if is_stranger {
             // The wait begins with this attempt, because an outage of the server's network keeps a
             // copy away for just as long as the original.
             let since = *self.challenged_at.entry(name.clone()).or_insert(now);
@@ -183,10 +196,11 @@ impl Registry {
         }
     }
 
-    /// Forgets where a displaced client has connected from, so that it needs a node to vouch for it.
-    pub(super) fn on_displaced(&mut self, name: &ClusterName, node: NodeId) {
-        if let Some(entry) = self.entries.get_mut(name) {
-            entry.nodes.retain(|one| one.id != node);
+    /// Records that a client has been displaced. In that ring, it needs a node to vouch for it.
+    pub(super) fn on_displaced(&mut self, name: &ClusterName, node: NodeId, ring: RingId) {
+        let entry = self.entries.get_mut(name);
+        if let Some(last) = entry.and_then(|it| it.nodes.iter_mut().find(|one| one.id == node)) {
+            last.displaced_in = Some(ring);
             *self.is_changed = true;
         }
     }
@@ -273,20 +287,19 @@ impl Registry {
     }
 }
 
-/// Whether a connected node vouches for a client, and the client's host fits. `last` is the last
-/// admission with its node id.
+/// Whether a connected node vouches for a client. `last` is the last admission with its node id.
 ///
-/// The ring alone is not enough, because ring ids are small counters. Anybody can guess one, and
-/// two clusters with a similar history can have the same.
+/// Ring ids are small counters, so anybody can guess one, and two clusters can have the same. If
+/// the client lacks the voucher's certificate or addresses, its host must therefore fit too.
 fn is_ring_member(cluster: &Cluster, candidate: &Candidate<'_>, last: Option<&Origin>) -> bool {
-    let host = candidate.host();
-    let is_same_host = last.is_none_or(|last| Some(last.host) == host);
-    cluster
-        .vouchers(candidate.node, candidate.ring)
-        .any(|voucher| {
-            let known = voucher.ring_addresses().zip(host);
-            is_same_host || known.is_some_and(|(addresses, host)| addresses.contains(host))
-        })
+    let place = candidate.place();
+    let is_same_host = last.is_none_or(|last| Some(last.host) == place.host);
+    let mut vouchers = cluster.vouchers(candidate.node, candidate.ring);
+    vouchers.any(|voucher| {
+        let lacks_certificate = voucher.is_verified() && !candidate.is_verified();
+        let is_suspect = lacks_certificate || voucher.place().is_foreign_to(place);
+        !is_suspect || is_same_host || voucher.place().lists(place)
+    })
 }
 
 fn sessions(cluster: Option<&Cluster>) -> impl Iterator<Item = &Session> {
@@ -344,15 +357,13 @@ impl StoredRegistry {
         self.clusters.iter().map(StoredEntry::cluster).collect()
     }
 
-    /// Drops the facts about TLS settings and hosts, which may have changed by the time of a
-    /// restore. An outdated one would cost the real cluster its vote, and the nodes report theirs
-    /// again.
+    /// Drops the facts about TLS settings, which may have changed by the time of a restore. An
+    /// outdated one would cost the real cluster its vote, and the nodes report theirs again.
     #[must_use]
     pub fn for_backup(mut self) -> Self {
         self.clusters.retain(|stored| !stored.entry.is_anonymous);
         for stored in &mut self.clusters {
             stored.entry.requires_tls = false;
-            stored.entry.nodes.clear();
         }
         self
     }

@@ -119,8 +119,8 @@ fn events(turn: usize) -> Vec<Event> {
         }),
         of_node(EventKind::QuorumReported { quorum }),
         of_cluster(EventKind::AddressesChanged {
-            old_addresses: vec![text()],
-            new_addresses: vec![text()],
+            old_addresses: [text()].into(),
+            new_addresses: [text()].into(),
         }),
         changed(heuristics, EventKind::HeuristicsChanged),
         because(word(RejectReason::TABLE, turn), explained(rejected)),

@@ -381,8 +381,9 @@ fn backup_with_settings_is_restored_whole() {
             ("/etc/corosync/qdevice-mail.conf", "root@example.org"),
             ("/var/lib/corosync-qnetd/state.clusters", "demo"),
         ] {
-            let text = fs::read_to_string(file).unwrap_or_else(|_| panic!("no {file}: {said}"));
-            assert!(text.contains(part), "{file}: {text}");
+            assert!(Path::new(file).exists(), "no {file}: {said}");
+            let restored = fs::read_to_string(file).unwrap();
+            assert!(restored.contains(part), "{file}: {restored}");
         }
 
         // The record of that backup shows that it lacks a later revocation.

@@ -52,8 +52,13 @@ impl Owners {
         match code {
             ReplyErrorCode::ClusterRequiresTls => self.may_require_tls(),
             ReplyErrorCode::CertificateInUse | ReplyErrorCode::OtherAddresses => {
-                let is_listed = |one: &Client| client.host.is_some_and(|it| one.lists.contains(it));
-                self.may_know_other_host(node, client) && !trusted.any(|(_, one)| is_listed(one))
+                let doubts = |witness: &Client| {
+                    let is_listed = client.host.is_some_and(|it| witness.lists.contains(it));
+                    let lacks_certificate = witness.is_verified && !client.is_verified;
+                    !is_listed
+                        && (lacks_certificate || witness.lists.are_all_different(&client.lists))
+                };
+                self.may_know_other_host(node, client) && trusted.all(|(_, one)| doubts(one))
             }
             ReplyErrorCode::DuplicateNodeId => self.clients.iter().any(|(&peer, holder)| {
                 let keeps_id = !holder.is_namesake

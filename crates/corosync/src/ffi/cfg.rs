@@ -28,7 +28,7 @@ impl Cfg {
     pub fn node_addresses(&mut self, node: NodeId) -> Result<Vec<IpAddr>, CsError> {
         let mut found = [RawAddress::default(); MAX_LINKS];
         let mut count = 0;
-        // SAFETY: the handle is live; the function writes one int and at most `MAX_LINKS` addresses.
+        // SAFETY: the handle is live; the call writes one int and up to `MAX_LINKS` addresses.
         let code = unsafe {
             (self.functions.node_addresses)(
                 self.handle,

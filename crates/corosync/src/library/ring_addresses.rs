@@ -33,7 +33,7 @@ fn usable_addresses(nodes: &[Vec<IpAddr>]) -> RingAddresses {
             .filter_map(|it| it.get(link))
             .copied()
             .collect();
-        if BTreeSet::from_iter(&addresses).len() == addresses.len() {
+        if addresses.iter().collect::<BTreeSet<_>>().len() == addresses.len() {
             usable.extend(addresses.into_iter().map(without_padding));
         }
     }

@@ -116,8 +116,8 @@ pub enum EventKind {
     QuorumReported { quorum: &'static str },
     /// A node has reported other ring addresses than those that the server knew for its cluster.
     AddressesChanged {
-        old_addresses: Vec<String>,
-        new_addresses: Vec<String>,
+        old_addresses: Box<[String]>,
+        new_addresses: Box<[String]>,
     },
     /// The heuristics result of a node changed.
     HeuristicsChanged,

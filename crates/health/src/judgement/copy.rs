@@ -19,8 +19,8 @@ pub fn copy_finding(report: &ClusterReport) -> Option<Finding> {
 pub(crate) fn both_sides(report: &ClusterReport) -> Option<String> {
     let copy = report.refused_copy.as_ref()?;
     Some(format!(
-        "the one at {} is connected and the one at {} is refused, but the arbiter cannot know \
-         which of them is the copy",
+        "the nodes at {} are connected and those at {} are refused, but the arbiter cannot know \
+         which belong to the copy",
         place(&copy.connected),
         place(&copy.refused)
     ))
@@ -28,7 +28,7 @@ pub(crate) fn both_sides(report: &ClusterReport) -> Option<String> {
 
 /// Gives the ring addresses too if they differ from the hosts, as they do behind a NAT.
 fn place(addresses: &ClusterAddresses) -> String {
-    let list = |all: &BTreeSet<String>| Vec::from_iter(all.iter().map(String::as_str)).join(", ");
+    let list = |all: &BTreeSet<String>| all.iter().cloned().collect::<Vec<_>>().join(", ");
     if addresses.ring.is_subset(&addresses.hosts) {
         list(&addresses.hosts)
     } else {

@@ -1,10 +1,10 @@
 //! A client that asks to join a cluster, and the extensions that it supports.
 
+use super::place::Place;
 use crate::base::{Algorithm, Millis, NodeId, Protection, RingAddresses, RingId, TieBreaker};
 use crate::server::{PeerId, ServerConfig};
 use crate::vote::guard::{ClientKind, FirstNode};
 use crate::wire::{Init, LeaseUpdate, MsgType, OptType};
-use std::net::IpAddr;
 use std::sync::Arc;
 
 /// Client whose INIT is complete and valid.
@@ -44,9 +44,8 @@ impl Candidate<'_> {
         self.protection == Protection::Verified
     }
 
-    /// Returns the address from which the client has connected.
-    pub(in crate::server) fn host(&self) -> Option<IpAddr> {
-        host_of(&self.address)
+    pub(in crate::server) fn place(&self) -> Place<'_> {
+        Place::new(&self.address, self.ring_addresses())
     }
 
     /// Whether the client is a C node with `2nodelms`, which keeps its vote without a connection.
@@ -68,12 +67,6 @@ impl Candidate<'_> {
             ClientKind::C
         }
     }
-}
-
-/// Returns the IP address in `address:port`.
-pub(super) fn host_of(address: &str) -> Option<IpAddr> {
-    let (host, _port) = address.rsplit_once(':')?;
-    Some(host.parse::<IpAddr>().ok()?.to_canonical())
 }
 
 /// Whether a client lists an option as supported.

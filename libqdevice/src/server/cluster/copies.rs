@@ -1,7 +1,7 @@
 //! Clients that have the certificate of a cluster, but are refused as copies of its nodes. The
 //! server cannot know which side is the copy, so it reports them. No decision depends on this.
 
-use super::candidate::host_of;
+use super::place::Place;
 use super::{Candidate, Cluster, MAX_NODES};
 use crate::base::{Millis, NodeId, RingAddresses, Time};
 use crate::report::{ClusterAddresses, RefusedCopy};
@@ -19,7 +19,7 @@ struct Attempt {
     at: Time,
     /// Time after which the client has evidently stopped trying.
     ends_at: Time,
-    /// False while the client may be a node that has rebooted before the old connections have ended.
+    /// False while the client may be a node that has rebooted before its old connection has ended.
     is_copy: bool,
 }
 
@@ -37,7 +37,7 @@ impl Copies {
         self.0.retain(|_, attempt| attempt.ends_at > now);
         let last = self.0.get(&client.node);
         let has_room = last.is_some() || self.0.len() < MAX_NODES;
-        let (Some(host), true) = (client.host(), client.is_verified() && has_room) else {
+        let (Some(host), true) = (client.place().host, client.is_verified() && has_room) else {
             return;
         };
         let pause = Millis(client.heartbeat.0.saturating_mul(4)).max(MIN_PAUSE);
@@ -52,8 +52,9 @@ impl Copies {
     }
 
     pub(super) fn on_admitted(&mut self, client: &Candidate<'_>) {
-        self.0
-            .retain(|node, attempt| (*node, Some(attempt.host)) != (client.node, client.host()));
+        self.0.retain(|node, attempt| {
+            (*node, Some(attempt.host)) != (client.node, client.place().host)
+        });
     }
 }
 
@@ -65,9 +66,11 @@ impl Cluster {
             .filter(|it| it.is_copy && it.ends_at > now)
             .peekable();
         current.peek()?;
-        let refused = current.map(|it| (Some(it.host), it.addresses.as_ref()));
-        let sessions = self.sessions.values();
-        let connected = sessions.map(|it| (host_of(&it.address), it.ring_addresses()));
+        let refused = current.map(|attempt| Place {
+            host: Some(attempt.host),
+            ring_addresses: attempt.addresses.as_ref(),
+        });
+        let connected = self.sessions().map(|(_, session)| session.place());
         Some(RefusedCopy {
             connected: addresses_of(connected),
             refused: addresses_of(refused),
@@ -75,13 +78,14 @@ impl Cluster {
     }
 }
 
-fn addresses_of<'a>(
-    clients: impl Iterator<Item = (Option<IpAddr>, Option<&'a RingAddresses>)>,
-) -> ClusterAddresses {
+fn addresses_of<'a>(places: impl Iterator<Item = Place<'a>>) -> ClusterAddresses {
     let mut all = ClusterAddresses::default();
-    for (host, ring) in clients {
-        all.hosts.extend(host.map(|host| host.to_string()));
-        let ring = ring.into_iter().flat_map(RingAddresses::iter);
+    for place in places {
+        all.hosts.extend(place.host.map(|host| host.to_string()));
+        let ring = place
+            .ring_addresses
+            .into_iter()
+            .flat_map(RingAddresses::iter);
         all.ring.extend(ring.map(str::to_owned));
     }
     all

@@ -5,6 +5,7 @@ mod announce;
 mod candidate;
 mod copies;
 mod peers;
+mod place;
 mod relay;
 mod requests;
 mod session;
@@ -19,7 +20,7 @@ use super::diagnostics::ClusterHistory;
 use super::{ClientInfo, Notice, PeerId, Refusal, VoteChange};
 use crate::base::{
     Algorithm, ClusterName, Diagnostic, DisconnectReason, Millis, NodeId, NodeNames, Protection,
-    TieBreaker, Time, VoteReason, vote_times,
+    RingId, TieBreaker, Time, VoteReason, vote_times,
 };
 use crate::vote::guard::{BlockingGrant, ConnectionEnd, Contact, Guard, GuardStore, SavedCluster};
 use crate::vote::{Finding, Judge, Member, Members};
@@ -311,6 +312,10 @@ impl Cluster {
 
     pub(super) fn peer_of(&self, node: NodeId) -> Option<PeerId> {
         Some(self.sessions.get(&node)?.peer)
+    }
+
+    pub(super) fn ring_of(&self, node: NodeId) -> Option<RingId> {
+        Some(self.members.get(&node)?.ring)
     }
 
     /// Returns the description of a connected node for log and events.

@@ -44,7 +44,9 @@ impl Cluster {
     ) -> Vec<(NodeId, Refusal)> {
         let mut displaced = Vec::new();
         for (node, session, member) in self.clients() {
-            let is_weaker = candidate.is_verified() && !session.is_verified();
+            let is_known_as_real =
+                member.ring != candidate.ring && self.has_verified_voucher(node, member);
+            let is_weaker = candidate.is_verified() && !session.is_verified() && !is_known_as_real;
             let is_rival = node == candidate.node || !self.has_same_rules(candidate);
             if is_weaker && (is_rival || self.is_of_other_cluster(node, candidate)) {
                 displaced.push((node, Refusal::CertificateInUse));
@@ -64,9 +66,7 @@ impl Cluster {
         };
         let has_that_id =
             member.ring != candidate.ring && member.membership.contains(candidate.node);
-        let lists = session.ring_addresses().zip(candidate.ring_addresses());
-        let has_other_addresses = lists.is_some_and(|(own, new)| own.are_all_different(new));
-        (has_that_id || has_other_addresses)
+        (has_that_id || session.place().is_foreign_to(candidate.place()))
             && !session.keeps_vote_alone
             && !self.has_verified_voucher(node, member)
     }
@@ -74,14 +74,19 @@ impl Cluster {
     /// Whether the ring shows that a candidate is the real node, and the `holder` of its id is not.
     ///
     /// Only a node that was here before the holder can show that, because the nodes of a copy
-    /// vouch for one another too.
+    /// vouch for one another too. A holder in the same ring can be a copy with that ring id by
+    /// chance, which then has other addresses.
     fn takes_id_back(&self, holder: &Session, member: &Member, candidate: &Candidate<'_>) -> bool {
+        let prefers_candidate = |voucher: &Session| {
+            let is_foreign = |place| voucher.place().is_foreign_to(place);
+            member.ring != candidate.ring
+                || is_foreign(holder.place()) && !is_foreign(candidate.place())
+        };
         let mut vouchers = self.vouchers(candidate.node, candidate.ring);
-        member.ring != candidate.ring
-            && candidate.protection >= holder.protection
+        candidate.protection >= holder.protection
             && self.has_same_rules(candidate)
             && !self.relay.has_process(candidate.node, candidate.init)
-            && vouchers.any(|voucher| voucher.peer < holder.peer)
+            && vouchers.any(|voucher| voucher.peer < holder.peer && prefers_candidate(voucher))
     }
 
     fn has_same_rules(&self, candidate: &Candidate<'_>) -> bool {
@@ -91,6 +96,13 @@ impl Cluster {
     pub(in crate::server) fn has_reported_ring(&self, node: NodeId) -> bool {
         let member = self.members.get(&node);
         member.is_some_and(|member| !member.membership.is_empty())
+    }
+
+    /// Whether a verified node has this id in its corosync.conf, or has yet to report that file.
+    pub(in crate::server) fn may_be_configured(&self, node: NodeId) -> bool {
+        self.clients().any(|(_, session, real)| {
+            session.is_verified() && (real.config.is_empty() || real.config.contains(node))
+        })
     }
 
     /// Returns the clients without a certificate that the node lists expose as strangers. The
@@ -108,8 +120,9 @@ impl Cluster {
             if session.is_verified() || session.keeps_vote_alone {
                 continue;
             }
-            let is_configured =
-                verified().any(|(_, _, real)| real.config.is_empty() || real.config.contains(node));
+            let knows_real_node =
+                member.config.is_empty() || verified().any(|(id, ..)| member.config.contains(id));
+            let is_configured = knows_real_node && self.may_be_configured(node);
             let has_id_of_real_node = newcomer == Some(node)
                 && verified().any(|(id, _, real)| {
                     real.ring != member.ring && member.membership.contains(id)

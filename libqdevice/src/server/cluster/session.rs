@@ -1,4 +1,5 @@
 use super::candidate::{Candidate, lists_option};
+use super::place::Place;
 use crate::base::{Diagnostic, Heuristics, NodeProfile, Protection, RingAddresses, Vote};
 use crate::server::PeerId;
 use crate::wire::OptType;
@@ -92,6 +93,10 @@ impl Session {
     /// Returns the ring addresses of the client's cluster. `None` if it has sent none.
     pub(in crate::server) fn ring_addresses(&self) -> Option<&RingAddresses> {
         self.profile()?.ring_addresses()
+    }
+
+    pub(in crate::server) fn place(&self) -> Place<'_> {
+        Place::new(&self.address, self.ring_addresses())
     }
 
     pub(in crate::server) const fn shown(&self) -> Shown {

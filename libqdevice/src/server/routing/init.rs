@@ -115,8 +115,11 @@ impl Parts {
         turn: &mut Turn<'_>,
     ) {
         for (node, reason) in clients {
-            if let Some(peer) = self.clusters.named(name).and_then(|it| it.peer_of(node)) {
-                self.registry.on_displaced(name, node);
+            let cluster = self.clusters.named(name);
+            if let Some((peer, ring)) =
+                cluster.and_then(|it| it.peer_of(node).zip(it.ring_of(node)))
+            {
+                self.registry.on_displaced(name, node, ring);
                 self.disconnect(peer, Cause::Excluded(reason), turn);
             }
         }

@@ -67,12 +67,33 @@ fn plain_member_must_come_from_known_host() {
 }
 
 #[test]
-fn backup_forgets_hosts() {
-    let backup = beside(ON, ON).server.registry().for_backup();
+fn first_host_of_a_member_is_accepted() {
     let mut bench = server();
-    bench.server.restore_registry(backup);
     ON.join(&mut bench, 1, 1, &[1, 2]);
     assert_eq!(OFF.from(OTHER_HOST).connect(&mut bench, 2, 2), Admitted);
+}
+
+#[test]
+fn displaced_client_keeps_its_host() {
+    let mut bench = server();
+    OFF.in_ring(OTHER_RING).join(&mut bench, 1, 2, &[1, 2]);
+    ON.join(&mut bench, 2, 1, &[1, 2]);
+    assert_eq!(
+        OFF.from(OTHER_HOST).connect(&mut bench, 3, 2),
+        NO_CERTIFICATE
+    );
+}
+
+#[test]
+fn node_with_outdated_report_returns_in_split() {
+    let mut bench = server();
+    C_OFF.join(&mut bench, 1, 2, &[1, 2]);
+    C_ON.in_ring(RingId::new(1, 8)).join(&mut bench, 2, 1, &[1]);
+    assert_eq!(connected(&bench), [(1, 2)]);
+    C_OFF
+        .in_ring(RingId::new(2, 8))
+        .join(&mut bench, 3, 2, &[2]);
+    assert_eq!(connected(&bench), [(1, 2), (2, 3)]);
 }
 
 #[test]
@@ -167,6 +188,43 @@ fn real_node_takes_its_id_back() {
     }
 }
 
+/// The voucher runs 4.0.0-rc.11 with host names, so it has not kept the clone out.
+#[test]
+fn updated_node_takes_id_back_from_clone() {
+    let mut bench = server();
+    ours(TlsSupport::Required, "n1 n2").join(&mut bench, 1, 1, &[1, 2]);
+    let clone = CLONE.in_ring(OTHER_RING).from(OTHER_HOST);
+    clone.join(&mut bench, 2, 2, &[1, 2]);
+    REQUIRED.join(&mut bench, 3, 2, &[1, 2]);
+    assert_eq!(connected(&bench), [(1, 1), (2, 3)]);
+}
+
+#[test]
+fn clone_with_same_ring_id_yields_to_real_node() {
+    for (real, clone) in [(REQUIRED, CLONE), (OFF, STAGING), (ON, STAGING)] {
+        // Both clusters are behind one NAT.
+        let mut bench = beside(real, real);
+        clone.join(&mut bench, 3, 2, &[1, 2]);
+        real.join(&mut bench, 4, 2, &[1, 2]);
+        assert_eq!(clone.connect(&mut bench, 5, 2), DUPLICATE);
+        assert_eq!(connected(&bench), [(1, 1), (2, 4)]);
+    }
+}
+
+#[test]
+fn nodes_with_nat_between_them_connect_in_split() {
+    let first = ours(TlsSupport::Required, "10.0.0.1 203.0.113.2");
+    let second = ours(TlsSupport::Required, "10.9.0.2 203.0.113.1").from("203.0.113.2");
+    for (one, other) in [(first, second), (second, first)] {
+        let mut bench = server();
+        one.join(&mut bench, 1, 1, &[1]);
+        assert_eq!(
+            other.in_ring(OTHER_RING).connect(&mut bench, 2, 2),
+            Admitted
+        );
+    }
+}
+
 #[test]
 fn id_stays_with_holder_in_same_ring() {
     let mut bench = beside(ON, ON);
@@ -175,7 +233,7 @@ fn id_stays_with_holder_in_same_ring() {
 }
 
 #[test]
-fn taking_id_back_needs_same_protection_and_rules() {
+fn only_equal_client_takes_id_back() {
     let mut bench = beside(ON, ON);
     ON.in_ring(OTHER_RING).join(&mut bench, 3, 2, &[1, 2]);
     assert_eq!(OFF.connect(&mut bench, 4, 2), DUPLICATE);
@@ -219,6 +277,7 @@ fn clone_cannot_displace_member_of_verified_ring() {
     }
     let clone = ON.in_ring(OTHER_RING);
     assert_eq!(clone.connect(&mut bench, 3, 1), DUPLICATE);
+    assert_eq!(clone.connect(&mut bench, 9, 2), DUPLICATE);
     bench.send(2, membership(ON.ring, &[1, 2, 3]));
     assert_eq!(clone.connect(&mut bench, 4, 3), Admitted);
     assert_eq!(connected(&bench), [(1, 1), (2, 2), (3, 4)]);
@@ -247,7 +306,7 @@ fn later_report_of_new_ring_displaces_nobody() {
 }
 
 #[test]
-fn plain_client_with_unconfigured_id_is_displaced() {
+fn unconfigured_plain_client_is_displaced() {
     let mut bench = server();
     assert_eq!(
         C_OFF.in_ring(OTHER_RING).connect(&mut bench, 1, 99),
@@ -256,6 +315,15 @@ fn plain_client_with_unconfigured_id_is_displaced() {
     ON.join(&mut bench, 2, 1, &[1]);
     assert_eq!(connected(&bench), [(1, 2)]);
     assert_eq!(C_OFF.connect(&mut bench, 3, 99), ClosedSilently);
+}
+
+#[test]
+fn plain_client_must_know_a_verified_node() {
+    let mut bench = server();
+    C_OFF.in_ring(OTHER_RING).join(&mut bench, 1, 1, &[1, 2]);
+    assert_eq!(ON.connect(&mut bench, 2, 3), Admitted);
+    bench.send(2, config(&[1, 2, 3, 4]));
+    assert_eq!(connected(&bench), [(3, 2)]);
 }
 
 #[test]
@@ -325,7 +393,8 @@ fn tells_when_ring_addresses_change() {
         let notices = bench.notices_after(peer, Message::Init(Init { profile, ..init(2) }));
         leave(&mut bench, peer);
         let texts = notices.iter().map(ToString::to_string);
-        Vec::from_iter(texts.filter(|text| text.contains("ring addresses")))
+        let changes = texts.filter(|text| text.contains("ring addresses"));
+        changes.collect::<Vec<_>>()
     };
     assert_eq!(changes(ON, 3), [""; 0]);
     assert_eq!(

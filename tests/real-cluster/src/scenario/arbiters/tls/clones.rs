@@ -70,8 +70,8 @@ fn other_addresses(stage: &Stage<'_>) -> Result<Outcome> {
         wait_for_output(cluster, "history --json", &[change], EVENT_TIMEOUT)?;
 
         cluster.start_cluster()?;
-        let sides = "the one at 10.77.0.52 with the ring 10.77.0.51, 10.77.0.52 is connected and \
-                     the one at 10.77.0.1, 10.77.0.2 is refused";
+        let sides = "at 10.77.0.52 with the ring 10.77.0.51, 10.77.0.52 are connected and those \
+                     at 10.77.0.1, 10.77.0.2 are refused";
         wait_for_output(
             cluster,
             "status --json",
@@ -169,8 +169,7 @@ fn same_file(stage: &Stage<'_>) -> Result<Outcome> {
             shell(cluster, &host, &isolate)?;
             clones.push(Neighbour::on(cluster, host, id, stage.pairing.qdevice)?);
         }
-        let sides = "the one at 10.77.0.1, 10.77.0.2 is connected and the one at 10.77.0.51, \
-                     10.77.0.52";
+        let sides = "at 10.77.0.1, 10.77.0.2 are connected and those at 10.77.0.51, 10.77.0.52";
         wait_for_output(cluster, "status --json", &[sides], EVENT_TIMEOUT)?;
         for id in [2, 1] {
             let taken = format!("{}:", address_of(NodeId(id + OFFSET)));
