@@ -3,10 +3,10 @@
 use crate::options::is_operation;
 use crate::slips::check_slips;
 use clap::Command;
+use qdevice_admin::shared::failure::Deferred;
+use qdevice_admin::shared::failure::Failure;
+use qdevice_admin::shared::option_values::{Parser, check_value, cluster_name, directory, parse};
 use qdevice_pki::certs::{CertifiedName, JoinToken};
-use qdevice_pki::shared::failure::Deferred;
-use qdevice_pki::shared::failure::Failure;
-use qdevice_pki::shared::option_values::{Parser, check_value, cluster_name, directory, parse};
 use qdevice_system::Format;
 use qdevice_system::options::{BadOption, Given, parse_with_operands, unexpected};
 use qdevice_system::{help, version};

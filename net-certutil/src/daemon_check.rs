@@ -2,10 +2,10 @@
 
 use crate::server_operation::ServerOperation;
 use libqdevice::base::shell_word;
-use qdevice_pki::Env;
+use qdevice_admin::Env;
+use qdevice_admin::server::daemon::{Daemon, check_no_certified_nodes};
+use qdevice_admin::shared::failure::Failure;
 use qdevice_pki::certs::{Database, Side};
-use qdevice_pki::server::daemon::{Daemon, check_no_certified_nodes};
-use qdevice_pki::shared::failure::Failure;
 use qdevice_system::daemon_options::qnetd::NAME;
 use qdevice_system::problem::Problem;
 

@@ -3,7 +3,7 @@
 //!
 //! pcs, crmsh and Proxmox run these programs and parse their output. So options, files, modes,
 //! output and exit codes are the same as in the shell scripts of the C packages. NSS's command line
-//! tools are not needed. This crate has the command lines, and `qdevice-pki` does the work.
+//! tools are not needed. This crate has the command lines, and `qdevice-admin` does the work.
 //!
 //! [`Env`] holds everything that the programs work on, so tests can use their own directories. [C:
 //! corosync-qnetd-certutil.sh, corosync-qdevice-net-certutil.sh]
@@ -22,11 +22,11 @@ pub use options::{node_command, server_command};
 
 use command_line::Invocation;
 use node_operation::NodeOperation;
+use qdevice_admin::node::{self, database, lockout};
+use qdevice_admin::shared::failure::Failure;
+use qdevice_admin::shared::findings::Findings;
+use qdevice_admin::{Env, Listing, server};
 use qdevice_pki::certs::Side;
-use qdevice_pki::node::{self, database, lockout};
-use qdevice_pki::shared::failure::Failure;
-use qdevice_pki::shared::findings::Findings;
-use qdevice_pki::{Env, Listing, server};
 use qdevice_system::Format;
 use server_operation::ServerOperation;
 use std::ffi::OsString;

@@ -1,15 +1,15 @@
 //! `--backup`, `--move` and `--restore`, which containers need because they can use a pipe. They
 //! call the same procedures as the commands of `corosync-qnetd-tool`.
 
+use qdevice_admin::server::archive::Backup;
+use qdevice_admin::server::backup::{self, secrecy_warning};
+use qdevice_admin::server::daemon::control;
+use qdevice_admin::server::host_files;
+use qdevice_admin::server::restore::{self, Restored};
+use qdevice_admin::server::revocation::fault_of_list;
+use qdevice_admin::shared::env::Env;
+use qdevice_admin::shared::failure::Failure;
 use qdevice_pki::certs::Side;
-use qdevice_pki::server::archive::Backup;
-use qdevice_pki::server::backup::{self, secrecy_warning};
-use qdevice_pki::server::daemon::control;
-use qdevice_pki::server::host_files;
-use qdevice_pki::server::restore::{self, Restored};
-use qdevice_pki::server::revocation::fault_of_list;
-use qdevice_pki::shared::env::Env;
-use qdevice_pki::shared::failure::Failure;
 use qdevice_system::problem::Problem;
 use qdevice_system::secret_output;
 use std::io::{self, IsTerminal as _};

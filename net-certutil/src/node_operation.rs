@@ -2,10 +2,10 @@
 
 use crate::command_line::Options;
 use crate::quick_start::QuickStartOptions;
+use qdevice_admin::node::join::JoinOptions;
+use qdevice_admin::shared::failure::{Deferred, Failure};
+use qdevice_admin::shared::option_values::{Existing, key_kind, only_with};
 use qdevice_pki::certs::{CertifiedName, KeyKind};
-use qdevice_pki::node::join::JoinOptions;
-use qdevice_pki::shared::failure::{Deferred, Failure};
-use qdevice_pki::shared::option_values::{Existing, key_kind, only_with};
 use qdevice_system::Format;
 use std::ffi::OsString;
 use std::path::PathBuf;

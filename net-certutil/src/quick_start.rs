@@ -7,10 +7,10 @@
 //! quoted for the shell.
 
 use libqdevice::base::shell_word;
+use qdevice_admin::shared::env::Env;
+use qdevice_admin::shared::failure::{Deferred, Failure};
+use qdevice_admin::shared::option_values::Existing;
 use qdevice_pki::certs::{CertifiedName, Side, random};
-use qdevice_pki::shared::env::Env;
-use qdevice_pki::shared::failure::{Deferred, Failure};
-use qdevice_pki::shared::option_values::Existing;
 use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::fs::PermissionsExt as _;

@@ -2,10 +2,10 @@
 
 use crate::command_line::Options;
 use chrono::Days;
+use qdevice_admin::server::ca::InitOptions;
+use qdevice_admin::shared::failure::{Deferred, Failure};
+use qdevice_admin::shared::option_values::{days, key_kind, only_with};
 use qdevice_pki::certs::CertifiedName;
-use qdevice_pki::server::ca::InitOptions;
-use qdevice_pki::shared::failure::{Deferred, Failure};
-use qdevice_pki::shared::option_values::{days, key_kind, only_with};
 use std::path::PathBuf;
 
 #[derive(Debug)]

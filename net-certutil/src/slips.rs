@@ -3,7 +3,7 @@
 
 use crate::options::declared;
 use clap::Command;
-use qdevice_pki::shared::failure::Failure;
+use qdevice_admin::shared::failure::Failure;
 use qdevice_system::options::Given;
 
 /// Checks the options of an operation that changes something. The operations of the C scripts keep

@@ -1,7 +1,7 @@
 //! Output of `-h`. The first line is the synopsis of the C scripts, which callers may match.
 
+use qdevice_admin::shared::env::Env;
 use qdevice_pki::certs::Side;
-use qdevice_pki::shared::env::Env;
 
 /// Returns the usage text of the arbiter's program.
 pub(crate) fn server(program: &str) -> String {

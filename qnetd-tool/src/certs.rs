@@ -5,12 +5,12 @@ use anyhow::{Context as _, Result, bail};
 use clap::{Args, Subcommand, ValueHint};
 use libqdevice::base::{Fingerprint, TlsSupport, shell_word};
 use libqdevice::report::{ClusterList, ServerReport};
+use qdevice_admin::{
+    Revocation, ServerCertificates, TokenRequest, Uniqueness, ended_text, option_values,
+};
 use qdevice_cli::change::{self, Change, ChangeOptions};
 use qdevice_cli::cli::Context;
 use qdevice_cli::tool::{Exit, print, print_json};
-use qdevice_pki::{
-    Revocation, ServerCertificates, TokenRequest, Uniqueness, ended_text, option_values,
-};
 use qdevice_system::ipc::QnetdJson;
 use qdevice_system::problem::Problem;
 use qdevice_system::{Format, secret_output};

@@ -3,13 +3,13 @@
 use anyhow::{Context as _, Result, bail};
 use libqdevice::base::ClusterName;
 use libqdevice::server::{Memory, QnetdSettings, StoredRegistry};
+use qdevice_admin::server::daemon::is_same_dir;
+use qdevice_admin::{Listener, ServerCertificates};
 use qdevice_cli::change::Change;
 use qdevice_cli::cli::Context;
 use qdevice_cli::service::Service;
 use qdevice_health::events;
 use qdevice_pki::certs::moved_database;
-use qdevice_pki::server::daemon::is_same_dir;
-use qdevice_pki::{Listener, ServerCertificates};
 use qdevice_system::answer::Source;
 use qdevice_system::daemon_options;
 use qdevice_system::daemon_options::DaemonOptions;

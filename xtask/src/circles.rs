@@ -9,12 +9,13 @@ use crate::source::{Source, module_of};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-pub(crate) const CRATES: [&str; 12] = [
+pub(crate) const CRATES: [&str; 13] = [
     "libqdevice",
     "qnetd",
     "qdevice",
     "qnetd-tool",
     "qdevice-tool",
+    "crates/admin",
     "crates/cli",
     "net-certutil",
     "mail-hook",

@@ -7,8 +7,8 @@ use crate::source::Source;
 use std::path::Path;
 
 const CRATES: [&str; 6] = [
-    "crates/pki/src/node",
-    "crates/pki/src/server",
+    "crates/admin/src/node",
+    "crates/admin/src/server",
     "net-certutil",
     "qdevice-tool",
     "qnetd-tool",

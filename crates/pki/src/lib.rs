@@ -1,31 +1,9 @@
-//! Keys and certificates: the NSS database, TLS, enrolment with tokens, backups and revocation.
+//! Keys and certificates, as the daemons need them. `qdevice-admin` has the commands.
 //!
 //! ```text
-//! server   node     the procedures on each host, for the certificate programs and the tools
-//! shared            code of both
-//! tls               handshakes, and the check of a peer's certificate
-//! certs             X.509 data and the NSS database
+//! tls     handshakes, and the check of a peer's certificate
+//! certs   X.509 data and the NSS database
 //! ```
 
 pub mod certs;
-pub mod node;
-pub mod server;
-pub mod shared;
 pub mod tls;
-
-pub use node::certificates::{Enrolment, NodeCertificates, ServerFault, read_token, terms_of};
-pub use node::check::Demand;
-pub use server::archive::Backup;
-pub use server::backup::{Moved, secrecy_warning};
-pub use server::certificates::ServerCertificates;
-pub use server::check::check_moved;
-pub use server::merge::Merged;
-pub use server::renewal::Renewed;
-pub use server::restore::Restored;
-pub use server::revocation::{Revocation, Revoked};
-pub use server::token_address::Listener;
-pub use server::tokens::{Issued, TokenRequest, Uniqueness, ended_text};
-pub use shared::env::Env;
-pub use shared::join_link::{Rules, Terms};
-pub use shared::listing::Listing;
-pub use shared::option_values;

@@ -1,7 +1,7 @@
 //! `corosync-qdevice-net-certutil`: see the library of this package.
 
 use corosync_net_certutil::qdevice_net_certutil;
-use qdevice_pki::Env;
+use qdevice_admin::Env;
 use std::io::{stderr, stdout};
 use std::process::ExitCode;
 

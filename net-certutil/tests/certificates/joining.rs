@@ -3,8 +3,8 @@
 use crate::arbiter::{Arbiter, join, pause};
 use crate::daemons::{CONF, Daemons, assert_connected};
 use crate::host::{Host, OURS};
+use qdevice_admin::{NodeCertificates, read_token};
 use qdevice_pki::certs::{CLUSTER_NICKNAME, Identity, Side};
-use qdevice_pki::{NodeCertificates, read_token};
 use std::fs;
 use std::os::unix::fs::{MetadataExt as _, chown};
 use test_support::servers::CServer;

@@ -10,10 +10,10 @@ use crate::site::{
 };
 use libqdevice::base::{Millis, NodeId};
 use libqdevice::report::Code;
+use qdevice_admin::NodeCertificates;
 use qdevice_cli::doctor::{self, is_denied, no_permission, without_report};
 use qdevice_health::checks::Finding;
 use qdevice_health::fix::by_hand;
-use qdevice_pki::NodeCertificates;
 use qdevice_system::answer::Source;
 use qdevice_system::corosync_conf::CorosyncConf;
 use qdevice_system::corosync_conf::file::{self as conf_file, TestResult};

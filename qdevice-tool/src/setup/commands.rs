@@ -4,11 +4,11 @@ use super::procedure;
 use super::wish::{Address, Join, Wish};
 use crate::site::Votequorum;
 use libqdevice::base::Algorithm;
+use qdevice_admin::read_token;
 use qdevice_cli::change::{self, Change, ChangeOptions};
 use qdevice_cli::cli::Context;
 use qdevice_cli::service::Service;
 use qdevice_cli::tool::Exit;
-use qdevice_pki::read_token;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct JoinOptions {

@@ -2,7 +2,7 @@
 
 use libqdevice::base::{Algorithm, NodeId, host_text};
 use libqdevice::client::ClientConfig;
-use qdevice_pki::{Enrolment, Terms};
+use qdevice_admin::{Enrolment, Terms};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::net::IpAddr;

@@ -5,7 +5,7 @@ use crate::samples::TEXT;
 use crate::{Names, events};
 use anyhow::{Context, Result};
 use corosync_net_certutil::{qdevice_net_certutil, qnetd_certutil};
-use qdevice_pki::{Env, ServerCertificates};
+use qdevice_admin::{Env, ServerCertificates};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;

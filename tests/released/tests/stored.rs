@@ -10,12 +10,12 @@ use libqdevice::client::{CmapSnapshot, LastServers, LeftVote};
 use libqdevice::report::{HealthLevel, Moment, Severity};
 use libqdevice::server::{Action, Event, Memory, PeerId, Server, ServerConfig, StoredRegistry};
 use libqdevice::wire::{Init, Message, NodeListKind, NodeListReport, PreInit};
+use qdevice_admin::{Env, ServerCertificates};
 use qdevice_health::checks::worst;
 use qdevice_health::events::{
     ClusterHealth, Delivery, Errand, KnownClusters, NodeProblems, Outbox, Source, StoredAlarms,
 };
 use qdevice_pki::certs::{JoinToken, OpenTokens, Side, read_deny_list};
-use qdevice_pki::{Env, ServerCertificates};
 use qdevice_system::history::{HistoryFile, MISSED};
 use serde::Serialize;
 use serde::de::DeserializeOwned;

@@ -9,7 +9,7 @@ use crate::site::Node;
 use anyhow::{Result, bail};
 use libqdevice::client::ClientConfig;
 use libqdevice::report::{AwaitedFor, DeviceReport};
-use qdevice_pki::Enrolment;
+use qdevice_admin::Enrolment;
 use qdevice_system::problem::Problem;
 
 impl Plan {

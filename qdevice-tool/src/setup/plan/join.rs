@@ -17,9 +17,9 @@ use crate::wait_for_all;
 use anyhow::{Result, bail};
 use libqdevice::base::{Algorithm, TlsSupport};
 use libqdevice::report::{BackingServer, DeviceReport};
+use qdevice_admin::Enrolment;
 use qdevice_health::fix::{self, Fix, Place, by_hand};
 use qdevice_health::remedy::Remedy;
-use qdevice_pki::Enrolment;
 use qdevice_system::corosync_conf::{self, CorosyncConf};
 use qdevice_system::problem::Problem;
 

@@ -28,9 +28,9 @@ use crate::site::{
 use crate::timeouts;
 use anyhow::{Result, bail};
 use libqdevice::client::{ClientConfig, server_names};
+use qdevice_admin::Enrolment;
 use qdevice_cli::service::Start;
 use qdevice_health::fix::{self, Fix, Place, by_hand};
-use qdevice_pki::Enrolment;
 use qdevice_system::corosync_conf::CorosyncConf;
 use qdevice_system::problem::Problem;
 

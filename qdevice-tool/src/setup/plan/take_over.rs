@@ -10,8 +10,8 @@ use crate::setup::wish::{Address, Answers};
 use crate::site::{Node, arbiters_of};
 use anyhow::Result;
 use libqdevice::client::ClientConfig;
+use qdevice_admin::Enrolment;
 use qdevice_health::fix::{self, Fix, by_hand};
-use qdevice_pki::Enrolment;
 use qdevice_system::corosync_conf::CorosyncConf;
 
 /// Returns each list of arbiters that an absent node may count. The first one counts on this node.

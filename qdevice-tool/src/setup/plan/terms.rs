@@ -7,7 +7,7 @@ use crate::site::{Node, Process};
 use anyhow::{Result, bail};
 use libqdevice::base::Algorithm;
 use libqdevice::client::ClientConfig;
-use qdevice_pki::Terms;
+use qdevice_admin::Terms;
 use qdevice_system::problem::Problem;
 
 /// Fails if a copy of this cluster uses the arbiter. A node would take the place of one of the

@@ -12,10 +12,10 @@ use anyhow::Result;
 use libqdevice::base::TlsSupport;
 use libqdevice::client::ClientConfig;
 use libqdevice::report::{BackingServer, FailureCause};
+use qdevice_admin::Terms;
 use qdevice_health::fix::{self, Fix, Place, by_hand};
 use qdevice_health::judgement::RENAME_CLUSTER;
 use qdevice_health::remedy::Remedy;
-use qdevice_pki::Terms;
 use qdevice_system::corosync_conf::CorosyncConf;
 
 impl Node<'_> {

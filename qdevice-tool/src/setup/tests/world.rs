@@ -13,8 +13,8 @@ use crate::site::{
 use libqdevice::base::{NodeId, NodeState, TieBreaker, TlsSupport};
 use libqdevice::client::QdeviceSettings;
 use libqdevice::report::{AwaitedFor, AwaitedNode, BackingServer, ConnectionState, QuorumView};
+use qdevice_admin::Enrolment;
 use qdevice_cli::service::Start;
-use qdevice_pki::Enrolment;
 use qdevice_system::corosync_conf::CorosyncConf;
 use std::collections::BTreeMap;
 

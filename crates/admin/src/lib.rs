@@ -1,0 +1,28 @@
+//! The procedures of administrators: enrolment with tokens, renewal, revocation, backup and
+//! restore. The certificate programs and the tools run them. The daemons do not link this crate.
+//!
+//! ```text
+//! server   node     the procedures on each host
+//! shared            code of both
+//! ```
+
+pub mod node;
+pub mod server;
+pub mod shared;
+
+pub use node::certificates::{Enrolment, NodeCertificates, ServerFault, read_token, terms_of};
+pub use node::check::Demand;
+pub use server::archive::Backup;
+pub use server::backup::{Moved, secrecy_warning};
+pub use server::certificates::ServerCertificates;
+pub use server::check::check_moved;
+pub use server::merge::Merged;
+pub use server::renewal::Renewed;
+pub use server::restore::Restored;
+pub use server::revocation::{Revocation, Revoked};
+pub use server::token_address::Listener;
+pub use server::tokens::{Issued, TokenRequest, Uniqueness, ended_text};
+pub use shared::env::Env;
+pub use shared::join_link::{Rules, Terms};
+pub use shared::listing::Listing;
+pub use shared::option_values;

@@ -1,0 +1,450 @@
+//! Writes the identity of the server to one file.
+//!
+//! The file is a tar archive with the certificate database, the list of revoked certificates and
+//! the certificates of all clusters and nodes, and the settings (`host_files`). It contains neither
+//! the tokens nor saved votes.
+
+use crate::server::archive::{self, Backup, Files};
+use crate::server::ca::existing_authority;
+use crate::server::daemon::control;
+use crate::server::database_dir::{self, FILES, is_ours, server_dir};
+use crate::server::host_files::{self, HostFiles};
+use crate::server::joined::JoinedDir;
+use crate::server::last_backup::LastBackup;
+use crate::server::new_file::{NewFile, create};
+use crate::shared::failure::Failure;
+use crate::shared::files::{lock, names_in};
+use crate::shared::inventory::read_crls;
+use chrono::Utc;
+use libqdevice::base::shell_word;
+use libqdevice::server::QnetdSettings;
+use qdevice_pki::certs::{
+    AUTHORITY_FILE, CertError, Database, DenyList, Identity, LockedDir, MOVED_SUFFIX,
+    SERVER_NICKNAME, Side,
+};
+use qdevice_system::lock_file::{LockFile, lock_directory};
+use qdevice_system::supervisor::Supervisor;
+use qdevice_system::{durable, ipc_client};
+use rustix::fs::FlockOperation;
+use std::collections::BTreeSet;
+use std::fs::{self, File};
+use std::io::{self, Write};
+use std::os::unix::net::UnixStream;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+/// Fails if [`backup`] would.
+pub(super) fn check_backup(dir: &Path, file: &Path) -> Result<(), Failure> {
+    Database::existing_files(dir)?;
+    check_target(file)?;
+    check_space(file, pack(&lock(dir)?, dir)?.len())
+}
+
+/// Writes the backup to a new file, or to `out` if that is `-`. The server can keep running.
+pub fn backup(dir: &Path, file: &Path, out: &mut dyn Write) -> Result<(), Failure> {
+    Database::existing_files(dir)?;
+    let record = LastBackup::of(dir);
+    let archive = pack(&lock(dir)?, dir)?;
+    write_new(file, out, &archive)?;
+    record.store(dir);
+    Ok(())
+}
+
+/// Whether a file is a backup of this server that has nothing more than the server.
+///
+/// Any other backup may have the only copy of a CA, of a node's certificate or of a revocation.
+pub(super) fn is_own_backup(dir: &Path, file: &Path) -> bool {
+    if !file.symlink_metadata().is_ok_and(|found| found.is_file()) {
+        return false;
+    }
+    let (Ok(backup), Ok(own)) = (Backup::read(file), read_files(dir)) else {
+        return false;
+    };
+    let saved = backup.files();
+    // A database that was made by hand may lack the file of the CA.
+    let marks = [AUTHORITY_FILE, "key4.db", "key3.db"].map(Path::new);
+    let mark = marks.into_iter().find(|name| own.contains_key(*name));
+    let mut certificates = saved
+        .keys()
+        .filter(|name| name.extension().is_some_and(|it| it == "crt"));
+    // This usually saves a temporary copy of the keys, which a killed program would leave behind.
+    let has_same_database = ["cert9.db", "cert8.db"]
+        .map(Path::new)
+        .into_iter()
+        .all(|name| saved.get(name) == own.get(name));
+    mark.is_some_and(|name| saved.get(name) == own.get(name))
+        && certificates.all(|name| own.contains_key(name))
+        && revocations(saved).is_subset(&revocations(&own))
+        && (has_same_database || has_crls_of(saved, dir).unwrap_or(false))
+}
+
+/// Whether the database in `dir` has every entry of the revocation lists in a backup's database.
+fn has_crls_of(saved: &Files, dir: &Path) -> Result<bool, CertError> {
+    let failed = |error: io::Error| CertError::file(std::env::temp_dir(), error);
+    let copy = tempfile::tempdir().map_err(failed)?;
+    for name in FILES {
+        if let Some(bytes) = saved.get(Path::new(name)) {
+            create(&copy.path().join(name), bytes).map_err(failed)?;
+        }
+    }
+    Ok(read_crls(copy.path())?.missing_from(&read_crls(dir)?) == 0)
+}
+
+/// Returns the lines of the list of revoked certificates.
+fn revocations(files: &Files) -> BTreeSet<&[u8]> {
+    let list = files.get(Path::new(DenyList::FILE));
+    list.into_iter()
+        .flat_map(|text| text.split(|byte| *byte == b'\n'))
+        .map(<[u8]>::trim_ascii)
+        .filter(|line| !line.is_empty())
+        .collect()
+}
+
+/// Replaces an earlier backup atomically.
+pub(super) fn replace_backup(dir: &Path, file: &Path) -> Result<(), Failure> {
+    let record = LastBackup::of(dir);
+    let written = NewFile::write(file, &pack(&lock(dir)?, dir)?).and_then(NewFile::replace);
+    written.map_err(|error| CertError::file(file, error))?;
+    record.store(dir);
+    Ok(())
+}
+
+/// Returns the warning that belongs to every backup.
+pub fn secrecy_warning(file: &Path) -> String {
+    format!(
+        "{} contains this arbiter's keys. Keep it secret, because anyone who can read it can impersonate the arbiter and enrol nodes.",
+        shown(file)
+    )
+}
+
+/// A server that was stopped for good.
+#[derive(Debug)]
+pub struct Moved {
+    dir: PathBuf,
+    was_running: bool,
+}
+
+impl Moved {
+    /// Says how to finish the move, or to undo it. `restore_command` restores the file whose name
+    /// follows it.
+    pub fn next_steps(&self, file: &Path, restore_command: &str) -> String {
+        let (file, argument) = if file == Path::new("-") {
+            ("the archive".to_owned(), "- <FILE".to_owned())
+        } else {
+            (shown(file), shown(file))
+        };
+        let disabled = disabled(&self.dir);
+        let [dir, disabled] =
+            [&self.dir, &disabled].map(|path| shell_word(&path.to_string_lossy()));
+        let undo = if self.dir.exists() { "/*" } else { "" };
+        let way_back = match Supervisor::find() {
+            Supervisor::Systemd => {
+                format!("run: mv {disabled}{undo} {dir}, then {}", control("start"))
+            }
+            Supervisor::Container => format!("restore {file} into a new volume"),
+        };
+        let steps = format!(
+            "This arbiter has been stopped and can no longer start. Copy {file} to the new arbiter host and run there:\n  \
+             {restore_command} {argument}\n\
+             When all nodes are connected there, delete {file} and the files in {disabled}.\n\
+             Keep that directory, because it prevents the daemon from starting without TLS.\n\
+             To undo the move, stop the new arbiter permanently and {way_back}"
+        );
+        if self.was_running || !database_dir::is_mount_point(&self.dir) {
+            return steps;
+        }
+        format!(
+            "{steps}\nThis program cannot see other containers that mount {dir}. If corosync-qnetd is running in one of them, stop it now."
+        )
+    }
+}
+
+/// Returns the place of the database after a move.
+fn disabled(dir: &Path) -> PathBuf {
+    database_dir::spare(dir, MOVED_SUFFIX)
+}
+
+/// Whether an interrupted move has already disabled the database.
+fn is_resumed(dir: &Path) -> Result<bool, Failure> {
+    let disabled = disabled(dir);
+    match (Database::files(dir), Database::files(&disabled)) {
+        (Some(_), _) => Ok(false),
+        (None, Some(_)) => Ok(true),
+        (None, None) => Err(CertError::NoDatabase {
+            dir: dir.to_owned(),
+        }
+        .into()),
+    }
+}
+
+/// Fails if [`relocate`] would.
+pub(super) fn check_relocate(dir: &Path, file: &Path) -> Result<(), Failure> {
+    check_target(file)?;
+    check_outside(dir, file)?;
+    find_server()?;
+    if is_resumed(dir)? {
+        Ok(())
+    } else {
+        check_backup(dir, file)
+    }
+}
+
+/// Fails if the file would be in the directory that the move takes away.
+fn check_outside(dir: &Path, file: &Path) -> Result<(), Failure> {
+    let folder = std::path::absolute(file).ok();
+    let folder = folder.and_then(|file| file.parent()?.canonicalize().ok());
+    match (folder, dir.canonicalize()) {
+        (Some(folder), Ok(dir)) if folder.starts_with(&dir) && file != Path::new("-") => {
+            Err(Failure::usage(format!(
+                "The move renames {}, so the file cannot be stored there. Choose another directory",
+                dir.display()
+            )))
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Stops the server permanently and writes its identity to a file.
+///
+/// Disables the database before it writes the file. So there are never two servers that can start,
+/// even if this program is killed. Stops the server as late as possible, so that a failure leaves
+/// it running.
+pub fn relocate(dir: &Path, file: &Path, out: &mut dyn Write) -> Result<Moved, Failure> {
+    let disabled = disabled(dir);
+    let failed = |error: io::Error| CertError::file(dir, error);
+    check_target(file)?;
+    check_outside(dir, file)?;
+    let is_resumed = is_resumed(dir)?;
+    let server = find_server()?;
+    let moved = Moved {
+        dir: dir.to_owned(),
+        was_running: server.is_some(),
+    };
+    if is_resumed {
+        // The earlier run may have been killed between two files.
+        database_dir::take_out(dir, &disabled).map_err(failed)?;
+        stop_server(server, server_dir(dir))?;
+        write_new(file, out, &pack(&lock(&disabled)?, dir)?)?;
+        return Ok(moved);
+    }
+    let locked = lock(dir)?;
+    // With a damaged database, the server would not start again, neither here nor there.
+    let archive = pack(&locked, dir)?;
+    check_space(file, archive.len())?;
+    if !moved.was_running {
+        // A server that this program cannot reach may run nevertheless.
+        Stopped::check(server_dir(dir))?;
+    }
+    if Database::files(&disabled).is_some() {
+        // The server has moved away and back before.
+        durable::rename(&disabled, &database_dir::old(dir)).map_err(failed)?;
+    }
+    let stopped = database_dir::take_out(dir, &disabled)
+        .map_err(|error| failed(error).into())
+        .and_then(|()| stop_server(server, server_dir(dir)));
+    if stopped.is_err() {
+        database_dir::put_in(&disabled, dir).map_err(failed)?;
+    }
+    let _stopped = stopped?;
+    let Err(failure) = write_new(file, out, &archive) else {
+        return Ok(moved);
+    };
+    let state = if file == Path::new("-") {
+        // Another program may have read a complete output, so the database stays disabled.
+        "The arbiter has been stopped and can no longer start. Run this command again.".to_owned()
+    } else {
+        database_dir::put_in(&disabled, dir).map_err(failed)?;
+        format!(
+            "The arbiter was not moved. Start it again: {}",
+            control("start")
+        )
+    };
+    let cause = failure.lines(Side::Server).join("\n");
+    Err(Failure::failed(format!("{state}\n{cause}")).exiting_with(failure.exit()))
+}
+
+/// Packs the files of a locked database directory into an archive. Fails if `--restore` would
+/// refuse it.
+///
+/// `usual_dir` is the place of the database before an interrupted move.
+fn pack(locked: &LockedDir, usual_dir: &Path) -> Result<Vec<u8>, Failure> {
+    locked.roll_back()?;
+    let dir = locked.dir();
+    let mut files = read_files(dir)?;
+    check_usable(dir)?;
+    // Other programs do not know our lock.
+    if read_files(dir)? != files {
+        let dir = dir.to_owned();
+        return Err(CertError::ChangedMeanwhile { dir }.into());
+    }
+    let failed = |error| CertError::file(dir, error);
+    if let Some(settings) = HostFiles::read(usual_dir).pack().map_err(failed)? {
+        files.insert(host_files::ARCHIVE.into(), settings);
+    }
+    Ok(archive::write(&files).map_err(failed)?)
+}
+
+/// Reads the files to back up.
+fn read_files(dir: &Path) -> Result<Files, CertError> {
+    let mut files = Files::new();
+    for name in names(dir).map_err(|error| CertError::file(dir, error))? {
+        let path = dir.join(&name);
+        let bytes = fs::read(&path).map_err(|error| CertError::file(path, error))?;
+        files.insert(name.into(), bytes);
+    }
+    let is_left_out = |name: &&str| !files.contains_key(Path::new(name)) && dir.join(name).exists();
+    match FILES.into_iter().find(is_left_out) {
+        Some(name) => Err(CertError::File {
+            path: dir.join(name),
+            reason: "backups do not follow links; replace it with a regular file".to_owned(),
+        }),
+        None => Ok(files),
+    }
+}
+
+/// Fails if a file that a server needs is missing or damaged.
+pub(super) fn check_usable(dir: &Path) -> Result<(), CertError> {
+    Identity::load(dir, SERVER_NICKNAME, Side::Server, Utc::now())?.own?;
+    existing_authority(dir).map(drop)
+}
+
+/// Returns the names of the files to back up.
+fn names(dir: &Path) -> io::Result<Vec<String>> {
+    let mut names = Vec::new();
+    for (below, prefix) in [("", ""), (JoinedDir::NAME, JoinedDir::PREFIX)] {
+        let files = match names_in(&dir.join(below)) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
+            files => files?,
+        };
+        for file in files {
+            let name = Path::new(below).join(file).display().to_string();
+            // The user of the daemon could create a link to a file of root.
+            let is_file =
+                |path: PathBuf| path.symlink_metadata().is_ok_and(|found| found.is_file());
+            if is_ours(&name, prefix) && is_file(dir.join(&name)) {
+                names.push(name);
+            }
+        }
+    }
+    names.sort();
+    Ok(names)
+}
+
+/// Locks which prove that corosync-qnetd is stopped. It cannot start while they are held.
+#[expect(dead_code, reason = "the locks are kept until the end")]
+pub(super) struct Stopped {
+    dir: Option<File>,
+    process: Option<LockFile>,
+}
+
+impl Stopped {
+    /// Takes both locks of the server whose database is in `dir`. Fails if the server runs.
+    ///
+    /// The lock on `dir` also detects a server in another container. The C server locks only the
+    /// file with its process id.
+    pub(super) fn check(dir: &Path) -> Result<Self, Failure> {
+        let running = || {
+            Failure::failed(format!(
+                "corosync-qnetd is running. Stop it first: {}",
+                control("stop")
+            ))
+        };
+        let dir =
+            lock_directory(dir, FlockOperation::NonBlockingLockExclusive).map_err(|_| running())?;
+        let path = PathBuf::from(QnetdSettings::default().lock_file);
+        // A file that we create would belong to root, and the server could not open it.
+        let process = if path.exists() {
+            Some(LockFile::acquire(&path).map_err(|_| running())?)
+        } else {
+            None
+        };
+        Ok(Self { dir, process })
+    }
+}
+
+/// Connects to the running server. Returns `None` if it does not run, or if this user may not stop
+/// it.
+fn find_server() -> Result<Option<UnixStream>, Failure> {
+    let settings = QnetdSettings::default();
+    let Ok(server) = ipc_client::connect(Path::new(&settings.local_socket_file)) else {
+        return Ok(None);
+    };
+    let is_first =
+        fs::read_to_string(settings.lock_file).is_ok_and(|process| process.trim() == "1");
+    if is_first || Supervisor::find() == Supervisor::Container {
+        return Err(Failure::failed(
+            "corosync-qnetd is the main process of this container, and stopping it would terminate this command too. Stop the \
+             container, then run this command in a new container with the same volume",
+        ));
+    }
+    Ok(Some(server))
+}
+
+/// Asks a running server to stop and waits until it has stopped.
+fn stop_server(server: Option<UnixStream>, dir: &Path) -> Result<Stopped, Failure> {
+    let Some(server) = server else {
+        return Stopped::check(dir);
+    };
+    let _ = ipc_client::ask(server, b"shutdown\n", &mut io::sink(), &mut io::sink());
+    for _ in 0..100 {
+        if let Ok(stopped) = Stopped::check(dir) {
+            return Ok(stopped);
+        }
+        #[expect(
+            clippy::disallowed_methods,
+            reason = "nothing reports that the server has ended"
+        )]
+        std::thread::sleep(Duration::from_millis(100));
+    }
+    Err(Failure::failed(format!(
+        "corosync-qnetd did not stop. Stop it manually: {}",
+        control("stop")
+    )))
+}
+
+/// Writes a new file that only its owner can read. Writes to `out` if `file` is `-`.
+fn write_new(file: &Path, out: &mut dyn Write, bytes: &[u8]) -> Result<(), Failure> {
+    let failed = |error: io::Error| CertError::file(file, error);
+    if file == Path::new("-") {
+        let written = out.write_all(bytes).and_then(|()| out.flush());
+        return Ok(written.map_err(failed)?);
+    }
+    check_target(file)?;
+    let written = NewFile::write(file, bytes).and_then(NewFile::publish);
+    Ok(written.map_err(failed)?)
+}
+
+/// Checks that this user can write a file of this size at the place of `file`.
+fn check_space(file: &Path, size: usize) -> Result<(), Failure> {
+    if file != Path::new("-") {
+        NewFile::write(file, &vec![0; size]).map_err(|error| CertError::file(file, error))?;
+    }
+    Ok(())
+}
+
+/// Checks that a new file can have this path.
+fn check_target(file: &Path) -> Result<(), Failure> {
+    if file == Path::new("-") {
+        return Ok(());
+    }
+    if file.exists() {
+        return Err(Failure::usage(format!("{} already exists", file.display())));
+    }
+    let parent = file
+        .parent()
+        .filter(|parent| parent.is_dir() || parent.as_os_str().is_empty());
+    if file.file_name().is_none() || parent.is_none() {
+        let shown = file.display();
+        return Err(Failure::usage(format!(
+            "Cannot create the file '{shown}': its directory does not exist"
+        )));
+    }
+    Ok(())
+}
+
+fn shown(file: &Path) -> String {
+    match file.to_str() {
+        Some("-") => "This output".to_owned(),
+        _ => file.display().to_string(),
+    }
+}

@@ -1,0 +1,180 @@
+//! Adds to a server's database what a backup of the same CA has in addition.
+//!
+//! Either may be the newer one, or each may have news, as two arbiters of one cluster do. So
+//! nothing is removed, and a certificate that either has revoked is revoked afterwards.
+
+use crate::server::ca::SignedFile;
+use crate::server::database_dir::owner_of;
+use crate::server::joined::JoinedDir;
+use crate::server::revocation::publish;
+use crate::shared::failure::Failure;
+use crate::shared::inventory::{Entry, Status, from_files, mark_revoked, newest, read_crls};
+use crate::shared::option_values::cluster_name;
+use chrono::Utc;
+use libqdevice::base::{Fingerprint, shell_word};
+use qdevice_pki::certs::{
+    Crls, DenyList, Filter, Identity, LockedDir, SERVER_NICKNAME, Side, read_deny_list,
+};
+use qdevice_system::problem::Problem;
+use std::collections::BTreeSet;
+use std::fmt;
+use std::path::Path;
+
+/// Additions from a backup. `Display` describes them in whole sentences.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Merged {
+    /// Entries of the list of revoked certificates.
+    revocations: usize,
+    /// Entries of the revocation lists of `crlutil`.
+    crl_entries: usize,
+    /// Descriptions of the certificates that this server has accepted until now.
+    locked_out: Vec<String>,
+    /// Certificates of clusters and nodes.
+    certificates: usize,
+    is_renewed: bool,
+    /// Whether the list of the backup is damaged or has invalid lines.
+    has_invalid_list: bool,
+}
+
+impl fmt::Display for Merged {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("This arbiter already has the identity stored in the backup. ")?;
+        if *self == Self::default() {
+            return f.write_str("No certificates were changed.");
+        }
+        write!(
+            f,
+            "Revoked fingerprints added from it: {}. Cluster and node certificates added: {}.",
+            self.revocations, self.certificates
+        )?;
+        if self.crl_entries > 0 {
+            write!(f, " Revoked serial numbers added: {}.", self.crl_entries)?;
+        }
+        if !self.locked_out.is_empty() {
+            write!(
+                f,
+                " The arbiter now rejects {}.",
+                self.locked_out.join(", and ")
+            )?;
+        }
+        if self.is_renewed {
+            f.write_str(
+                " The arbiter has also switched to the newer certificate from the backup.",
+            )?;
+        }
+        if self.has_invalid_list {
+            f.write_str(
+                " Some revoked certificates may be accepted, because revoked.txt in the backup has invalid lines.",
+            )?;
+        }
+        Ok(())
+    }
+}
+
+/// Merges the unpacked backup in `backup` into a database. The revocations come first, in case this
+/// is interrupted.
+pub(super) fn merge(backup: &Path, database: &LockedDir) -> Result<Merged, Failure> {
+    let revoked = read_deny_list(backup)?;
+    let mut valid = from_files(database.dir(), &Filter::All, Utc::now())?;
+    let known = valid.iter().map(|entry| entry.fingerprint).collect();
+    mark_revoked(database.dir(), &mut valid)?;
+    valid.retain(|entry| entry.status != Status::Revoked);
+    let crls = read_crls(backup)?;
+    let locked_out = valid
+        .iter()
+        .filter(|entry| revoked.contains(&entry.fingerprint) || crls.contains(&entry.certificate));
+    let merged = Merged {
+        locked_out: locked_out.map(Entry::title).collect(),
+        has_invalid_list: revoked.fault(backup).is_some(),
+        revocations: add_revocations(&revoked, database)?,
+        crl_entries: add_crls(&crls, database)?,
+        certificates: add_certificates(backup, database, &known)?,
+        is_renewed: add_server_certificate(backup, database)?,
+    };
+    check_crls_merged(&crls, database.dir())?;
+    Ok(merged)
+}
+
+/// Stores the revocation lists of `crlutil` that only add entries. Returns the number of new
+/// entries.
+fn add_crls(of_backup: &Crls, database: &LockedDir) -> Result<usize, Failure> {
+    let present = read_crls(database.dir())?;
+    let longer = present.extensions_in(of_backup);
+    let added = longer.missing_from(&present);
+    if added > 0 {
+        database.change(|database| database.import_crls(&longer))?;
+    }
+    Ok(added)
+}
+
+/// Fails if the backup and the database have lists of the same CA, and each has entries that the
+/// other lacks. A database holds only one list per CA.
+fn check_crls_merged(of_backup: &Crls, dir: &Path) -> Result<(), Failure> {
+    if of_backup.missing_from(&read_crls(dir)?) == 0 {
+        return Ok(());
+    }
+    let reason = "The revocation list (CRL) of the backup was not restored, because it lacks entries \
+                  of this arbiter's list. Everything else was restored, but the arbiter still \
+                  accepts certificates that only the backup's list revokes";
+    let fix = format!(
+        "unpack the backup with tar, show its list with crlutil -L -d DIRECTORY -n 'QNet CA', and \
+         add the missing serial numbers with crlutil -M -d {} -n 'QNet CA'",
+        shell_word(&dir.to_string_lossy())
+    );
+    Err(Problem::by_hand(reason, fix).into())
+}
+
+fn add_revocations(of_backup: &DenyList, database: &LockedDir) -> Result<usize, Failure> {
+    let mut list = read_deny_list(database.dir())?;
+    let mut added = 0;
+    for fingerprint in of_backup.fingerprints() {
+        let note = if of_backup.contains_with_twin(fingerprint) {
+            "revoked in a restored backup"
+        } else {
+            DenyList::TWIN_NOTE
+        };
+        added += usize::from(list.add(*fingerprint, note));
+    }
+    if added > 0 {
+        publish(database, &database.stage()?, &list)?;
+    }
+    Ok(added)
+}
+
+/// Adds the certificates that were signed elsewhere, so that they can be revoked by name.
+fn add_certificates(
+    backup: &Path,
+    database: &LockedDir,
+    known: &BTreeSet<Fingerprint>,
+) -> Result<usize, Failure> {
+    let owner = owner_of(database.dir());
+    let mut new = from_files(backup, &Filter::All, Utc::now())?;
+    new.retain(|entry| !known.contains(&entry.fingerprint));
+    for Entry {
+        node,
+        clusters,
+        certificate,
+        ..
+    } in &new
+    {
+        if let Some(node) = node {
+            JoinedDir::create(database, owner)?.store(certificate, node)?;
+        } else if let Some(cluster) = clusters.first() {
+            SignedFile::of(database, &cluster_name(cluster.as_ref())?, owner).add(certificate)?;
+        }
+    }
+    Ok(new.len())
+}
+
+fn add_server_certificate(backup: &Path, database: &LockedDir) -> Result<bool, Failure> {
+    let of_backup = Identity::load(backup, SERVER_NICKNAME, Side::Server, Utc::now())?.own?;
+    let present = newest(database.dir(), SERVER_NICKNAME);
+    if present.is_ok_and(|present| present.not_before() >= of_backup.certificate.not_before()) {
+        return Ok(false);
+    }
+    database.change(|database| {
+        database.import_key(&of_backup.key)?;
+        database.import_certificate(&of_backup.certificate, SERVER_NICKNAME)
+    })?;
+    Ok(true)
+}

@@ -1,0 +1,74 @@
+//! Finds expiring certificates that need no warning, because their nodes have obtained new ones
+//! with a token.
+
+use crate::server::daemon::Daemon;
+use crate::shared::inventory::{Entry, Status, mark_revoked};
+use crate::shared::listing::Listing;
+use libqdevice::report::ClusterList;
+use qdevice_pki::certs::{CertError, Phase, Role, Side};
+use qdevice_system::ipc::QnetdJson;
+use std::cell::LazyCell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+
+/// Lists the certificates of the server whose database is in `dir`.
+pub(crate) fn listing(dir: &Path) -> Result<Listing, CertError> {
+    let mut listing = Listing::read(dir, Side::Server)?;
+    mark(dir, listing.entries_mut());
+    Ok(listing)
+}
+
+/// Marks the expiring certificates that are revoked or superseded. A shared one is superseded once
+/// every node has its own.
+pub(super) fn mark(dir: &Path, entries: &mut [Entry]) {
+    // Another check reports a list that cannot be read.
+    let _ = mark_revoked(dir, entries);
+    let mut renewed: BTreeMap<Vec<String>, BTreeSet<String>> = BTreeMap::new();
+    for entry in entries.iter() {
+        if let (Some(node), Status::ByDate(Phase::Good)) = (&entry.node, entry.status) {
+            renewed
+                .entry(entry.clusters.clone())
+                .or_default()
+                .insert(node.clone());
+        }
+    }
+    let sizes = LazyCell::new(|| cluster_sizes(dir));
+    for entry in entries {
+        let is_expiring = matches!(
+            entry.status,
+            Status::ByDate(Phase::Ending(_) | Phase::Ended)
+        );
+        if let (Role::Cluster, true, Some(nodes)) =
+            (entry.role, is_expiring, renewed.get(&entry.clusters))
+        {
+            entry.is_superseded = match &entry.node {
+                Some(node) => nodes.contains(node),
+                None => entry
+                    .clusters
+                    .iter()
+                    .all(|name| nodes.len() >= sizes.get(name).copied().unwrap_or(USUAL_SIZE)),
+            };
+        }
+    }
+}
+
+/// Returns the number of nodes of each connected cluster. Empty if the daemon cannot tell.
+fn cluster_sizes(dir: &Path) -> BTreeMap<String, usize> {
+    let daemon = Daemon::find();
+    if !daemon.uses(dir) {
+        return BTreeMap::new();
+    }
+    let list = daemon.source().ask::<ClusterList>(&QnetdJson::List(None));
+    list.iter()
+        .flat_map(|list| &list.clusters)
+        .map(|cluster| {
+            (
+                cluster.name.clone(),
+                cluster.nodes.len() + cluster.missing().len(),
+            )
+        })
+        .collect()
+}
+
+/// Number of nodes that is assumed for a cluster that is not connected.
+const USUAL_SIZE: usize = 2;

@@ -1,0 +1,217 @@
+//! `--list` and `certs list`: all certificates of this host.
+
+use crate::shared::env::Env;
+use crate::shared::inventory::{self, Entry, Location, Status, date};
+use chrono::{DateTime, Utc};
+use qdevice_pki::certs::{CertError, Filter, Phase, Role, Side, renewal_command, with_database};
+use qdevice_system::Format;
+use serde::{Serialize, Serializer};
+use std::fmt;
+use std::path::{Path, PathBuf};
+
+/// All certificates of a host. `Display` is the text for people.
+#[derive(Debug)]
+pub struct Listing {
+    dir: PathBuf,
+    side: Side,
+    now: DateTime<Utc>,
+    entries: Vec<Entry>,
+}
+
+impl Listing {
+    pub fn read(dir: &Path, side: Side) -> Result<Self, CertError> {
+        let now = Utc::now();
+        Ok(Self {
+            entries: inventory::certificates(dir, side, &Filter::All, now)?,
+            dir: dir.to_owned(),
+            side,
+            now,
+        })
+    }
+
+    pub(crate) fn entries_mut(&mut self) -> &mut [Entry] {
+        &mut self.entries
+    }
+
+    pub fn print(&self, env: &mut Env<'_>, format: Format) {
+        match format {
+            Format::Text => env.print(self),
+            Format::Json => env.print_json(self),
+        }
+    }
+}
+
+impl fmt::Display for Listing {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let blocks: Vec<String> = self
+            .entries
+            .iter()
+            .map(|entry| block(entry, self.side))
+            .collect();
+        f.write_str(&with_database(&blocks.join("\n\n"), self.side, &self.dir))
+    }
+}
+
+impl Serialize for Listing {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let certificate =
+            |entry: &Entry| Certificate::of(entry, (entry.description.end - self.now).num_days());
+        let list = List {
+            schema: SCHEMA,
+            side: side_name(self.side),
+            database: self.dir.display().to_string(),
+            certificates: self.entries.iter().map(certificate).collect(),
+        };
+        list.serialize(serializer)
+    }
+}
+
+/// Version of the JSON format. The version stays the same when a field is added.
+pub(crate) const SCHEMA: u32 = 1;
+
+pub(crate) const fn side_name(side: Side) -> &'static str {
+    match side {
+        Side::Server => "server",
+        Side::Node => "node",
+    }
+}
+
+#[derive(Serialize)]
+struct List {
+    schema: u32,
+    side: &'static str,
+    database: String,
+    certificates: Vec<Certificate>,
+}
+
+#[derive(Serialize)]
+struct Certificate {
+    role: &'static str,
+    clusters: Vec<String>,
+    node: Option<String>,
+    nickname: Option<String>,
+    file: Option<String>,
+    subject: String,
+    issuer: String,
+    serial: String,
+    issued: String,
+    expires: String,
+    days_left: i64,
+    key_type: String,
+    key_bits: u32,
+    private_key: Option<bool>,
+    in_use: bool,
+    replaced: bool,
+    state: &'static str,
+    fingerprint: String,
+}
+
+impl Certificate {
+    fn of(entry: &Entry, days_left: i64) -> Self {
+        let (nickname, file) = match &entry.location {
+            Location::Database(nickname) => (Some(nickname.clone()), None),
+            Location::File(file) => (None, Some(file.clone())),
+        };
+        let description = entry.description.clone();
+        Self {
+            role: role_name(entry.role),
+            clusters: entry.clusters.clone(),
+            node: entry.node.clone(),
+            nickname,
+            file,
+            subject: description.subject,
+            issuer: description.issuer,
+            serial: description.serial,
+            issued: date(description.begin),
+            expires: date(description.end),
+            days_left,
+            key_type: description.key_type,
+            key_bits: description.key_bits,
+            private_key: entry.has_key,
+            in_use: entry.in_use,
+            replaced: entry.is_replaced(),
+            state: match entry.status {
+                Status::Revoked => "revoked",
+                Status::ByDate(Phase::Good) => "valid",
+                Status::ByDate(Phase::Ending(_)) => "ending",
+                Status::ByDate(Phase::Ended) => "ended",
+                Status::ByDate(Phase::Early) => "early",
+            },
+            fingerprint: entry.fingerprint.to_string(),
+        }
+    }
+}
+
+const fn role_name(role: Role) -> &'static str {
+    match role {
+        Role::Authority => "authority",
+        Role::Server => "server",
+        Role::Cluster => "cluster",
+    }
+}
+
+/// Formats a certificate for people.
+fn block(entry: &Entry, side: Side) -> String {
+    let description = &entry.description;
+    let mut lines = vec![match &entry.location {
+        Location::Database(nickname) => nickname.escape_debug().to_string(),
+        Location::File(file) => file.escape_debug().to_string(),
+    }];
+    let mut line = |name: &str, value: &str| lines.push(format!("  {name:<13}{value}"));
+    line("Role:", role_name(entry.role));
+    if entry.role == Role::Cluster {
+        line("Cluster:", &entry.cluster());
+    }
+    if let Some(node) = &entry.node {
+        line("Node:", node);
+    }
+    line("Subject:", &description.subject);
+    line("Issuer:", &description.issuer);
+    line("Serial:", &description.serial);
+    line("Issued:", &date(description.begin));
+    line("Expires:", &date(description.end));
+    line(
+        "Key:",
+        &format!("{}, {} bits", description.key_type, description.key_bits),
+    );
+    match entry.has_key {
+        Some(true) => line("Private key:", "yes"),
+        Some(false) => line("Private key:", "no"),
+        None => {}
+    }
+    line("Fingerprint:", &entry.fingerprint.to_string());
+    line("State:", &state(entry, side));
+    lines.join("\n")
+}
+
+fn state(entry: &Entry, side: Side) -> String {
+    let mut words = Vec::new();
+    if entry.in_use {
+        words.push("used by the daemon".to_owned());
+    }
+    if entry.is_replaced() {
+        words.push("replaced".to_owned());
+    }
+    words.push(match (entry.status, entry.date_warning()) {
+        (Status::Revoked, _) => "revoked".to_owned(),
+        (Status::ByDate(_), None) => "valid".to_owned(),
+        (Status::ByDate(_), Some(warning)) if entry.is_replaced() => warning,
+        (Status::ByDate(_), Some(warning)) => match renewal(entry, side) {
+            Some(command) => format!("WARNING: {warning}. Run: {command}"),
+            None => format!("WARNING: {warning}"),
+        },
+    });
+    words.join(", ")
+}
+
+/// Returns the command that renews an expired certificate, or one that expires soon.
+pub(crate) fn renewal(entry: &Entry, side: Side) -> Option<String> {
+    if !matches!(
+        entry.status,
+        Status::ByDate(Phase::Ending(_) | Phase::Ended)
+    ) {
+        return None;
+    }
+    let cluster = entry.clusters.first().map_or("NAME", String::as_str);
+    Some(renewal_command(entry.role, side, cluster))
+}
