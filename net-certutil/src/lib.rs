@@ -25,7 +25,7 @@ use node_operation::NodeOperation;
 use qdevice_admin::node::{self, database, lockout};
 use qdevice_admin::shared::failure::Failure;
 use qdevice_admin::shared::findings::Findings;
-use qdevice_admin::{Env, Listing, server};
+use qdevice_admin::{ArbiterSite, Env, Listing, server};
 use qdevice_pki::certs::Side;
 use qdevice_system::Format;
 use server_operation::ServerOperation;
@@ -53,18 +53,19 @@ pub fn qdevice_net_certutil(env: &mut Env<'_>, args: &[OsString]) -> u8 {
 
 /// Performs an operation of the server. Returns the exit status.
 fn on_server(env: &mut Env<'_>, operation: ServerOperation) -> Result<u8, Failure> {
-    daemon_check::check_database(env, &operation)?;
+    let site = &ArbiterSite::usual().with_database(env.database(Side::Server));
+    daemon_check::check_database(env, site, &operation)?;
     match operation {
         ServerOperation::Init(options) => server::ca::init(env, options),
         ServerOperation::Sign {
             request,
             cluster,
             days,
-        } => server::ca::sign(env, &request, cluster, days),
-        ServerOperation::Bundle(cluster) => server::bundle::print(env, cluster?),
-        ServerOperation::Backup(file) => long_options::backup(env, &file),
-        ServerOperation::Restore(file) => long_options::restore(env, &file),
-        ServerOperation::Move(file) => long_options::relocate(env, &file),
+        } => server::ca::sign(env, site, &request, cluster, days),
+        ServerOperation::Bundle(cluster) => server::bundle::print(env, site, cluster?),
+        ServerOperation::Backup(file) => long_options::backup(env, site, &file),
+        ServerOperation::Restore(file) => long_options::restore(env, site, &file),
+        ServerOperation::Move(file) => long_options::relocate(env, site, &file),
     }?;
     Ok(0)
 }

@@ -1,33 +1,32 @@
 //! `--backup`, `--move` and `--restore`, which containers need because they can use a pipe. They
 //! call the same procedures as the commands of `corosync-qnetd-tool`.
 
+use qdevice_admin::ArbiterSite;
 use qdevice_admin::server::archive::Backup;
 use qdevice_admin::server::backup::{self, secrecy_warning};
-use qdevice_admin::server::daemon::control;
 use qdevice_admin::server::host_files;
 use qdevice_admin::server::restore::{self, Restored};
 use qdevice_admin::server::revocation::fault_of_list;
 use qdevice_admin::shared::env::Env;
 use qdevice_admin::shared::failure::Failure;
-use qdevice_pki::certs::Side;
 use qdevice_system::problem::Problem;
 use qdevice_system::secret_output;
 use std::io::{self, IsTerminal as _};
 use std::path::Path;
 
-pub(crate) fn backup(env: &mut Env<'_>, file: &Path) -> Result<(), Failure> {
+pub(crate) fn backup(env: &mut Env<'_>, site: &ArbiterSite, file: &Path) -> Result<(), Failure> {
     prepare_output(file)?;
-    backup::backup(&env.database(Side::Server), file, env.out)?;
-    warn_of_invalid_list(env);
-    warn_of_missing_settings(env);
+    backup::backup(site, file, env.out)?;
+    warn_of_invalid_list(env, site);
+    warn_of_missing_settings(env, site);
     env.print_error(secrecy_warning(file));
     Ok(())
 }
 
-pub(crate) fn relocate(env: &mut Env<'_>, file: &Path) -> Result<(), Failure> {
+pub(crate) fn relocate(env: &mut Env<'_>, site: &ArbiterSite, file: &Path) -> Result<(), Failure> {
     prepare_output(file)?;
-    let moved = backup::relocate(&env.database(Side::Server), file, env.out)?;
-    warn_of_missing_settings(env);
+    let moved = backup::relocate(site, file, env.out)?;
+    warn_of_missing_settings(env, site);
     env.print_error(moved.next_steps(file, "corosync-qnetd-certutil --restore"));
     Ok(())
 }
@@ -47,15 +46,15 @@ fn prepare_output(file: &Path) -> Result<(), Failure> {
     Ok(secret_output::make_private()?)
 }
 
-pub(crate) fn restore(env: &mut Env<'_>, file: &Path) -> Result<(), Failure> {
-    let (restored, settings) = restore::restore(&env.database(Side::Server), &Backup::read(file)?)?;
-    warn_of_invalid_list(env);
+pub(crate) fn restore(env: &mut Env<'_>, site: &ArbiterSite, file: &Path) -> Result<(), Failure> {
+    let (restored, settings) = restore::restore(site, &Backup::read(file)?)?;
+    warn_of_invalid_list(env, site);
     for sentence in settings {
         env.print(sentence);
     }
     match restored {
         Restored::Merged(merged) => {
-            env.print(format_args!("{merged} Start it: {}", control("start")));
+            env.print(format_args!("{merged} Start it: {}", site.control("start")));
         }
         Restored::Replaced { old } => {
             if let Some(old) = old {
@@ -74,21 +73,21 @@ pub(crate) fn restore(env: &mut Env<'_>, file: &Path) -> Result<(), Failure> {
                  vote.\n\
                  Start it: {}\n\
                  If its address has changed, run on each node: corosync-qdevice-tool arbiters set HOST..., listing all \
-                 arbiters of the cluster", control("start"))
+                 arbiters of the cluster", site.control("start"))
             );
         }
     }
     Ok(())
 }
 
-fn warn_of_missing_settings(env: &mut Env<'_>) {
-    for warning in host_files::left_out(&env.database(Side::Server)) {
+fn warn_of_missing_settings(env: &mut Env<'_>, site: &ArbiterSite) {
+    for warning in host_files::left_out(site) {
         env.print_error(warning);
     }
 }
 
-fn warn_of_invalid_list(env: &mut Env<'_>) {
-    if let Some(warning) = fault_of_list(&env.database(Side::Server)) {
+fn warn_of_invalid_list(env: &mut Env<'_>, site: &ArbiterSite) {
+    if let Some(warning) = fault_of_list(&site.database) {
         env.print_error(warning);
     }
 }

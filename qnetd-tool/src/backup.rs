@@ -1,12 +1,12 @@
 //! The commands `backup` and `restore`: the keys and settings of this server in one file.
 
-use crate::installed::{Installed, QNETD};
+use crate::service::{self, QNETD};
 use anyhow::{Result, bail};
 use clap::{Args, ValueHint};
 use libqdevice::base::Protection;
 use libqdevice::report::ClusterList;
 use qdevice_admin::server::host_files::database_of;
-use qdevice_admin::{Restored, ServerCertificates, secrecy_warning};
+use qdevice_admin::{ArbiterSite, Restored, ServerCertificates, secrecy_warning};
 use qdevice_cli::change::{self, Change, ChangeOptions};
 use qdevice_cli::cli::Context;
 use qdevice_cli::tool::Exit;
@@ -36,9 +36,9 @@ pub(crate) struct RestoreOptions {
     change: ChangeOptions,
 }
 
-pub(crate) fn backup(context: &Context, options: &BackupOptions) -> Exit {
+pub(crate) fn backup(context: &Context, site: &ArbiterSite, options: &BackupOptions) -> Exit {
     change::run(context, "backup", options.change, |change| {
-        let server = Installed::find(context)?;
+        let certificates = service::certificates(site)?;
         let file = &options.file;
         if file == Path::new("-") {
             let reason = "This command cannot write the backup to standard output";
@@ -46,9 +46,8 @@ pub(crate) fn backup(context: &Context, options: &BackupOptions) -> Exit {
             bail!(Problem::by_hand(reason, fix));
         }
         if options.relocate {
-            return relocate(&server, change, file);
+            return relocate(site, change, file);
         }
-        let certificates = &server.certificates;
         let action = format!("Write this arbiter's identity to {}", file.display());
         let written = if certificates.is_own_backup(file) {
             certificates.check_usable()?;
@@ -69,46 +68,51 @@ pub(crate) fn backup(context: &Context, options: &BackupOptions) -> Exit {
             change.step(&action, || certificates.backup(file))?
         };
         if written.is_some() {
-            server.check_revocations(change);
-            warn_of_missing_settings(&server, change);
+            service::check_revocations(site, change);
+            warn_of_missing_settings(site, change);
             change.note(&secrecy_warning(file));
         }
         Ok(())
     })
 }
 
-fn relocate(server: &Installed, change: &mut Change, file: &Path) -> Result<()> {
-    server.certificates.check_relocate(file)?;
+fn relocate(site: &ArbiterSite, change: &mut Change, file: &Path) -> Result<()> {
+    ServerCertificates::of(site).check_relocate(file)?;
     change.confirm("This arbiter will be stopped permanently. Its clusters will be without its vote until you restore the file \
         on another machine.")?;
     let action = format!(
         "Stop the arbiter and move its identity to {}",
         file.display()
     );
-    if let Some(moved) = change.step(&action, || server.certificates.relocate(file))? {
-        warn_of_missing_settings(server, change);
+    if let Some(moved) = change.step(&action, || ServerCertificates::of(site).relocate(file))? {
+        warn_of_missing_settings(site, change);
         change.note(&moved.next_steps(file, "corosync-qnetd-tool restore"));
     }
     Ok(())
 }
 
-fn warn_of_missing_settings(server: &Installed, change: &mut Change) {
-    for warning in server.certificates.left_out() {
+fn warn_of_missing_settings(site: &ArbiterSite, change: &mut Change) {
+    for warning in ServerCertificates::of(site).left_out() {
         change.note(&warning);
     }
 }
 
-pub(crate) fn restore(context: &Context, options: &RestoreOptions) -> Exit {
+pub(crate) fn restore(context: &Context, site: &ArbiterSite, options: &RestoreOptions) -> Exit {
     change::run(context, "restore", options.change, |change| {
-        restore_file(context, change, &options.file)
+        restore_file(context, site, change, &options.file)
     })
 }
 
-fn restore_file(context: &Context, change: &mut Change, file: &Path) -> Result<()> {
-    let server = &Installed::find(context)?;
-    let was_running = server.is_running();
-    let has_nodes = was_running && has_plain_nodes(server)?;
-    let supervisor = Supervisor::find();
+fn restore_file(
+    context: &Context,
+    site: &ArbiterSite,
+    change: &mut Change,
+    file: &Path,
+) -> Result<()> {
+    service::certificates(site)?;
+    let was_running = site.is_running();
+    let has_nodes = was_running && has_plain_nodes(site)?;
+    let supervisor = site.supervisor;
     if was_running && supervisor == Supervisor::Container {
         let restore = "run --rm -i --volumes-from CONTAINER --entrypoint corosync-qnetd-certutil IMAGE --restore - <FILE";
         let [stop, start] = ["stop", "start"].map(|action| supervisor.command(action, QNETD.0));
@@ -118,11 +122,12 @@ fn restore_file(context: &Context, change: &mut Change, file: &Path) -> Result<(
         ));
     }
     let backup = ServerCertificates::read_backup(file)?;
-    let server = &Installed::with_database(context, database_of(&backup).as_deref())?;
-    server.certificates.check_restore(&backup)?;
+    let database = database_of(site, &backup).unwrap_or_else(|| site.database.clone());
+    let site = &site.clone().with_database(database);
+    service::certificates(site)?.check_restore(&backup)?;
     let danger = "If this arbiter takes over the name or address of the one that was backed up, the original must stay off. \
         Otherwise both halves of a cluster can get a vote.";
-    if has_nodes || server.has_left_clusters() || server.may_have_nodes()? {
+    if has_nodes || site.has_served() || site.may_have_nodes()? {
         change.confirm(&format!(
             "{danger}\nNodes have already used this arbiter. They will lose their vote if the backup contains a different CA or \
              lists them as revoked."
@@ -130,12 +135,15 @@ fn restore_file(context: &Context, change: &mut Change, file: &Path) -> Result<(
     } else {
         change.warn(danger)?;
     }
-    server.create_dir(change)?;
+    service::create_dir(site, change)?;
     if was_running {
         QNETD.stop(change)?;
     }
+    // The settings belong where the next start expects them, and the stopped process may have had
+    // other options.
+    let site = &ArbiterSite::read(&context.socket).with_database(site.database.clone());
     let action = format!("Restore the identity from {}", file.display());
-    let restored = change.step(&action, || server.certificates.restore(&backup));
+    let restored = change.step(&action, || ServerCertificates::of(site).restore(&backup));
     if let Ok(Some((_, settings))) = &restored {
         for sentence in settings {
             change.note(sentence);
@@ -144,7 +152,7 @@ fn restore_file(context: &Context, change: &mut Change, file: &Path) -> Result<(
     // A server that has run also runs after a failure.
     if was_running || restored.is_ok() && QNETD.is_enabled()? {
         // The restored options may name another socket.
-        Installed::find(context)?.start(change)?;
+        service::start(&ArbiterSite::read(&context.socket), change)?;
     } else if restored.is_ok() {
         change.note("corosync-qnetd is not enabled at boot on this machine, so you need to start it manually.");
     }
@@ -156,7 +164,7 @@ fn restore_file(context: &Context, change: &mut Change, file: &Path) -> Result<(
         )),
         Some(Restored::Replaced { old: None }) | None => {}
     }
-    server.check_revocations(change);
+    service::check_revocations(site, change);
     change.note(
         "If the nodes are not configured with this arbiter's address yet, run \
          corosync-qdevice-tool arbiters set on every node, listing the addresses of all arbiters.",
@@ -165,8 +173,8 @@ fn restore_file(context: &Context, change: &mut Change, file: &Path) -> Result<(
 }
 
 /// Whether nodes without TLS are connected. Fails if nodes use the present certificates.
-fn has_plain_nodes(server: &Installed) -> Result<bool> {
-    let list: ClusterList = server.daemon().ask(&QnetdJson::List(None))?;
+fn has_plain_nodes(site: &ArbiterSite) -> Result<bool> {
+    let list: ClusterList = site.daemon().ask(&QnetdJson::List(None))?;
     let mut nodes = list.clusters.iter().flat_map(|cluster| &cluster.nodes);
     if nodes.any(|node| node.protection != Protection::Plain) {
         bail!(Problem::by_hand(

@@ -1,12 +1,13 @@
 //! The commands `token` and `certs`: the certificates with which nodes reach this server.
 
-use crate::installed::{Installed, QNETD};
+use crate::service::{self, QNETD};
 use anyhow::{Context as _, Result, bail};
 use clap::{Args, Subcommand, ValueHint};
 use libqdevice::base::{Fingerprint, TlsSupport, shell_word};
 use libqdevice::report::{ClusterList, ServerReport};
 use qdevice_admin::{
-    Revocation, ServerCertificates, TokenRequest, Uniqueness, ended_text, option_values,
+    ArbiterSite, Revocation, ServerCertificates, TokenRequest, Uniqueness, ended_text,
+    option_values,
 };
 use qdevice_cli::change::{self, Change, ChangeOptions};
 use qdevice_cli::cli::Context;
@@ -14,7 +15,7 @@ use qdevice_cli::tool::{Exit, print, print_json};
 use qdevice_system::ipc::QnetdJson;
 use qdevice_system::problem::Problem;
 use qdevice_system::{Format, secret_output};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 #[derive(Debug, Args)]
 pub(crate) struct TokenCommand {
@@ -105,31 +106,29 @@ struct RevokeOptions {
 }
 
 /// Runs `token`.
-pub(crate) fn token(context: &Context, command: &TokenCommand) -> Exit {
+pub(crate) fn token(context: &Context, site: &ArbiterSite, command: &TokenCommand) -> Exit {
     change::run(context, "token", command.change, |change| {
-        let server = Installed::find(context)?;
+        let certificates = service::certificates(site)?;
         let uniqueness = if command.add {
             Uniqueness::MayBeEnrolled
         } else {
             Uniqueness::MustBeNew
         };
-        let request = command
-            .token
-            .request(&server, &command.cluster, uniqueness)?;
-        if !server.is_running() {
-            guard_start(&server, change)?;
+        let request = command.token.request(site, &command.cluster, uniqueness)?;
+        if !site.is_running() {
+            guard_start(site, change)?;
         }
-        if !server.certificates.exist() {
-            ServerCertificates::check_create(server.daemon())?;
-            server.create_dir(change)?;
-            let create = || server.certificates.create();
+        if !site.has_database() {
+            certificates.check_create()?;
+            service::create_dir(site, change)?;
+            let create = || certificates.create();
             change.step("Create the CA and the arbiter's certificate", create)?;
         }
-        if !server.is_running() {
+        if !site.is_running() {
             QNETD.enable(change)?;
-            server.start(change)?;
+            service::start(site, change)?;
         }
-        issue(&server, change, &request, "")
+        issue(site, change, &request, "")
     })
 }
 
@@ -138,12 +137,12 @@ pub(crate) fn token(context: &Context, command: &TokenCommand) -> Exit {
 /// The database does not know clusters without TLS, or those that have joined after its backup. But
 /// scripts rightly create a database and then run `token`, so they get only a warning unless
 /// something shows that the server has served.
-fn guard_start(server: &Installed, change: &mut Change) -> Result<()> {
+fn guard_start(site: &ArbiterSite, change: &mut Change) -> Result<()> {
     let danger = "This command starts corosync-qnetd, which clusters may have used before. Continue only if no other arbiter \
         has replaced it and quorum has not been forced on any node. Otherwise both halves of a cluster can get a vote.";
-    if server.may_have_nodes()? {
+    if site.may_have_nodes()? {
         change.confirm(danger)?;
-    } else if !server.is_new() {
+    } else if !site.is_new() {
         change.warn(danger)?;
     }
     Ok(())
@@ -153,7 +152,7 @@ impl TokenOptions {
     /// Returns a request that the server has checked.
     fn request(
         &self,
-        server: &Installed,
+        site: &ArbiterSite,
         cluster: &str,
         uniqueness: Uniqueness,
     ) -> Result<TokenRequest> {
@@ -164,9 +163,7 @@ impl TokenOptions {
             lifetime: self.ttl,
             uses: self.uses,
         };
-        server
-            .certificates
-            .check_token(&request, &server.listener)?;
+        ServerCertificates::of(site).check_token(&request)?;
         Ok(request)
     }
 }
@@ -174,21 +171,23 @@ impl TokenOptions {
 /// Creates a token, and prints the line for the nodes last. `join_options` follow the token in that
 /// line.
 fn issue(
-    server: &Installed,
+    site: &ArbiterSite,
     change: &mut Change,
     request: &TokenRequest,
     join_options: &str,
 ) -> Result<()> {
-    server.check_tls(change);
+    if site.options.is_plain() {
+        let reason = "Warning: corosync-qnetd is configured with -s off, but joining requires TLS";
+        let fix = "remove that option and restart the arbiter before using the token.";
+        change.note(&Problem::by_hand(reason, fix).to_string());
+    }
     let action = format!(
         "Create a token for cluster \"{}\"",
         request.cluster.escape_debug()
     );
     let create = || {
         secret_output::make_private()?;
-        server
-            .certificates
-            .create_token(request, &server.listener, server.daemon())
+        ServerCertificates::of(site).create_token(request)
     };
     let Some(issued) = change.step(&action, create)? else {
         return Ok(());
@@ -210,11 +209,17 @@ fn issue(
 }
 
 /// Runs `certs`. Without a subcommand, it lists them.
-pub(crate) fn certs(context: &Context, options: CertsOptions) -> Exit {
-    let database = options.database.as_deref();
-    let server = || Installed::with_database(context, database);
+pub(crate) fn certs(context: &Context, site: ArbiterSite, options: CertsOptions) -> Exit {
+    let site = || -> Result<ArbiterSite> {
+        let site = match &options.database {
+            Some(given) => site.with_database(std::path::absolute(given)?),
+            None => site,
+        };
+        service::certificates(&site)?;
+        Ok(site)
+    };
     match options.command {
-        None | Some(CertsCommand::List) => match list(context, database) {
+        None | Some(CertsCommand::List) => match site().and_then(|site| list(context, &site)) {
             Ok(exit) => exit,
             Err(error) => {
                 context.tool.complain(&format_args!("{error:#}"));
@@ -223,31 +228,29 @@ pub(crate) fn certs(context: &Context, options: CertsOptions) -> Exit {
         },
         Some(CertsCommand::Renew(options)) => {
             change::run(context, "certs renew", options.change, |change| {
-                renew(&server()?, change, &options)
+                renew(&site()?, change, &options)
             })
         }
         Some(CertsCommand::Revoke(options)) => {
             change::run(context, "certs revoke", options.change, |change| {
-                revoke(&server()?, change, &options)
+                revoke(&site()?, change, &options)
             })
         }
     }
 }
 
-fn list(context: &Context, database: Option<&Path>) -> Result<Exit> {
-    let listing = Installed::with_database(context, database)?
-        .certificates
-        .list()?;
+fn list(context: &Context, site: &ArbiterSite) -> Result<Exit> {
+    let listing = ServerCertificates::of(site).list()?;
     Ok(match context.format {
         Format::Text => print(&format!("{listing}\n")),
         Format::Json => print_json(&listing),
     })
 }
 
-fn renew(server: &Installed, change: &mut Change, options: &RenewOptions) -> Result<()> {
+fn renew(site: &ArbiterSite, change: &mut Change, options: &RenewOptions) -> Result<()> {
     let Some(cluster) = options.cluster.as_deref() else {
-        server.certificates.check_renew()?;
-        let renew = || server.certificates.renew(options.days);
+        ServerCertificates::of(site).check_renew()?;
+        let renew = || ServerCertificates::of(site).renew(options.days);
         if let Some(end) = change.step("Renew the arbiter's certificate", renew)? {
             change.note(&format!(
                 "The new certificate is valid until {end}. A running corosync-qnetd uses it for new connections automatically, \
@@ -257,14 +260,14 @@ fn renew(server: &Installed, change: &mut Change, options: &RenewOptions) -> Res
         return Ok(());
     };
     if options.shared {
-        return renew_shared(server, change, cluster, options);
+        return renew_shared(site, change, cluster, options);
     }
     if options.days.is_some() {
         let reason = "The certificates that nodes get with a token have a fixed lifetime";
         let fix = "omit --days, or add --shared if the nodes share one certificate";
         bail!(Problem::by_hand(reason, fix));
     }
-    if !server.certificates.is_enrolled(cluster)? {
+    if !ServerCertificates::of(site).is_enrolled(cluster)? {
         let reason =
             format!("This arbiter has not signed any certificates for cluster \"{cluster}\"");
         let fix = "run corosync-qnetd-tool certs list to see the cluster names";
@@ -272,27 +275,26 @@ fn renew(server: &Installed, change: &mut Change, options: &RenewOptions) -> Res
     }
     let request = options
         .token
-        .request(server, cluster, Uniqueness::MayBeEnrolled)?;
-    if !server.is_running() {
+        .request(site, cluster, Uniqueness::MayBeEnrolled)?;
+    if !site.is_running() {
         change.note("Warning: corosync-qnetd is not running, so no node can use the token yet.");
     }
-    if server
-        .certificates
+    if ServerCertificates::of(site)
         .check_renew_shared(cluster, None)
         .is_ok()
     {
         change.note("Nodes that run the C version cannot use a token. To renew the certificate that they share, add --shared.");
     }
-    issue(server, change, &request, " --renew")
+    issue(site, change, &request, " --renew")
 }
 
 fn renew_shared(
-    server: &Installed,
+    site: &ArbiterSite,
     change: &mut Change,
     cluster: &str,
     options: &RenewOptions,
 ) -> Result<()> {
-    let (certificates, old) = (&server.certificates, options.file.as_deref());
+    let (certificates, old) = (ServerCertificates::of(site), options.file.as_deref());
     certificates.check_renew_shared(cluster, old)?;
     let action = format!(
         "Renew the shared certificate of cluster \"{}\"",
@@ -305,14 +307,14 @@ fn renew_shared(
     Ok(())
 }
 
-fn revoke(server: &Installed, change: &mut Change, options: &RevokeOptions) -> Result<()> {
-    let certificates = &server.certificates;
+fn revoke(site: &ArbiterSite, change: &mut Change, options: &RevokeOptions) -> Result<()> {
+    let certificates = ServerCertificates::of(site);
     let revocation = match (
         options.cluster.clone(),
         options.node.clone(),
         options.fingerprint,
     ) {
-        (Some(cluster), _, _) if options.tokens => return revoke_tokens(server, change, &cluster),
+        (Some(cluster), _, _) if options.tokens => return revoke_tokens(site, change, &cluster),
         (Some(cluster), Some(node), _) => Revocation::Node { cluster, node },
         (Some(cluster), None, _) => Revocation::Cluster(cluster),
         (None, _, Some(fingerprint)) => Revocation::Fingerprint(fingerprint),
@@ -327,8 +329,8 @@ fn revoke(server: &Installed, change: &mut Change, options: &RevokeOptions) -> R
         selected.join("\n  ")
     )];
     danger.extend(revocation.limit().map(str::to_owned));
-    if server.uses_database {
-        danger.extend(ask_daemon(server, &revocation)?);
+    if site.uses_database() {
+        danger.extend(ask_daemon(site, &revocation)?);
     } else {
         danger
             .push("However, corosync-qnetd on this machine uses a different database.".to_owned());
@@ -345,10 +347,10 @@ fn revoke(server: &Installed, change: &mut Change, options: &RevokeOptions) -> R
              one with corosync-qnetd-tool backup FILE",
         );
     }
-    server.check_revocations(change);
-    if server.uses_database {
+    service::check_revocations(site, change);
+    if site.uses_database() {
         // Only now, so that an unknown certificate does not keep the others and the tokens valid.
-        certificates.check_connected(&revocation, server.daemon())?;
+        certificates.check_connected(&revocation)?;
     }
     change.note(
         "Unless the cluster has tls: required or the arbiter runs with -s req, clients without a \
@@ -359,17 +361,16 @@ fn revoke(server: &Installed, change: &mut Change, options: &RevokeOptions) -> R
 
 /// Returns the warnings that the running daemon gives reason for. Fails if the revocation of a node
 /// would miss it.
-fn ask_daemon(server: &Installed, revocation: &Revocation) -> Result<Vec<String>> {
-    let certificates = &server.certificates;
+fn ask_daemon(site: &ArbiterSite, revocation: &Revocation) -> Result<Vec<String>> {
+    let certificates = ServerCertificates::of(site);
     if let Revocation::Node { cluster, node } = revocation {
-        certificates.check_connected(revocation, server.daemon())?;
-        check_uses_own_key(server, cluster, node)?;
+        certificates.check_connected(revocation)?;
+        check_uses_own_key(site, cluster, node)?;
     }
-    let mut warnings =
-        Vec::from_iter(certificates.danger_to_other_nodes(revocation, server.daemon())?);
-    if let Ok(status) = server.daemon().ask(&QnetdJson::Status) {
+    let mut warnings = Vec::from_iter(certificates.danger_to_other_nodes(revocation)?);
+    if let Ok(status) = site.daemon().ask(&QnetdJson::Status) {
         warnings.extend(without_effect(&status).map(str::to_owned));
-    } else if server.is_running() {
+    } else if site.is_running() {
         warnings.push(
             "However, the running arbiter appears to be the C version, which ignores revocations."
                 .to_owned(),
@@ -387,14 +388,16 @@ fn without_effect(status: &ServerReport) -> Option<&'static str> {
     )
 }
 
-fn revoke_tokens(server: &Installed, change: &mut Change, cluster: &str) -> Result<()> {
+fn revoke_tokens(site: &ArbiterSite, change: &mut Change, cluster: &str) -> Result<()> {
     // A cluster can have tokens before it is enrolled.
-    server.certificates.check_revoke_tokens(cluster)?;
+    ServerCertificates::of(site).check_revoke_tokens(cluster)?;
     let action = format!(
         "Revoke the tokens of cluster \"{}\"",
         cluster.escape_debug()
     );
-    if let Some(ended) = change.step(&action, || server.certificates.revoke_tokens(cluster))? {
+    if let Some(ended) = change.step(&action, || {
+        ServerCertificates::of(site).revoke_tokens(cluster)
+    })? {
         change.note(&ended_text(cluster, ended));
     }
     Ok(())
@@ -402,10 +405,10 @@ fn revoke_tokens(server: &Installed, change: &mut Change, cluster: &str) -> Resu
 
 /// Fails if a node is connected with a key that is not its own. The revocation would not concern
 /// it.
-fn check_uses_own_key(server: &Installed, cluster: &str, node: &str) -> Result<()> {
+fn check_uses_own_key(site: &ArbiterSite, cluster: &str, node: &str) -> Result<()> {
     let request = QnetdJson::List(Some(cluster.into()));
     // Without a running server of this release, nothing is known of the connections.
-    let Ok(list) = server.daemon().ask::<ClusterList>(&request) else {
+    let Ok(list) = site.daemon().ask::<ClusterList>(&request) else {
         return Ok(());
     };
     let mut connected = list.clusters.iter().flat_map(|cluster| &cluster.nodes);
@@ -417,7 +420,7 @@ fn check_uses_own_key(server: &Installed, cluster: &str, node: &str) -> Result<(
     let Some(used) = named.and_then(|one| one.certificate.as_ref()) else {
         return Ok(());
     };
-    let mut owners = server.certificates.owners()?.into_iter();
+    let mut owners = ServerCertificates::of(site).owners()?.into_iter();
     let (key, users) = match owners.find(|(certificate, _)| certificate.to_string() == *used) {
         Some((_, owner)) if owner == node => return Ok(()),
         Some((_, owner)) => (format!("the key of {owner}"), owner),

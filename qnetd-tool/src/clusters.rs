@@ -1,9 +1,10 @@
 //! The command `clusters`: every cluster that the arbiter knows, whether or not it is connected.
 
-use crate::installed::Installed;
+use crate::service;
 use anyhow::Result;
 use libqdevice::base::{ClusterName, NodeId, NodeName};
 use libqdevice::report::{ClusterList, ClusterReport, Heading, Moment, RefusedCopy, ServerReport};
+use qdevice_admin::ArbiterSite;
 use qdevice_cli::cli::Context;
 use qdevice_cli::screen::Screen;
 use qdevice_cli::table::table;
@@ -66,8 +67,8 @@ struct KnownNode {
     version: Option<String>,
 }
 
-pub(crate) fn run(context: &Context) -> Exit {
-    match Installed::find(context).and_then(|server| Report::of(&server)) {
+pub(crate) fn run(context: &Context, site: &ArbiterSite) -> Exit {
+    match Report::of(site) {
         Ok(report) if context.format == Format::Json => print_json(&report),
         Ok(report) => print(&report.text(Screen::of_stdout())),
         Err(error) => {
@@ -79,18 +80,18 @@ pub(crate) fn run(context: &Context) -> Exit {
 
 impl Report {
     /// Combines the sources. Each knows more about a cluster than those before it.
-    fn of(server: &Installed) -> Result<Self> {
+    fn of(site: &ArbiterSite) -> Result<Self> {
         let heading = clock::heading("qnetd-clusters");
-        let (lost, connected) = if server.is_running() {
-            let status: ServerReport = server.daemon().ask(&QnetdJson::Status)?;
-            let list: ClusterList = server.daemon().ask(&QnetdJson::List(None))?;
+        let (lost, connected) = if site.is_running() {
+            let status: ServerReport = site.daemon().ask(&QnetdJson::Status)?;
+            let list: ClusterList = site.daemon().ask(&QnetdJson::List(None))?;
             (status.lost_clusters, list.clusters)
         } else {
             (Vec::new(), Vec::new())
         };
-        let mut last_seen = last_seen(server);
+        let mut last_seen = last_seen(site);
         let mut states = BTreeMap::new();
-        for name in server.registered_clusters() {
+        for name in site.registered_clusters() {
             states.insert(name.to_string(), ClusterState::NotConnected);
         }
         for cluster in lost {
@@ -105,7 +106,7 @@ impl Report {
             };
             states.insert(name, state);
         }
-        for (name, is_valid) in server.certificates.clusters()? {
+        for (name, is_valid) in service::certificates(site)?.clusters()? {
             let name = ClusterName::new(name).to_string();
             if !is_valid {
                 let known = states.entry(name);
@@ -149,11 +150,15 @@ impl Report {
 }
 
 /// Returns when the history last shows each cluster as connected.
-fn last_seen(server: &Installed) -> BTreeMap<String, Moment> {
+fn last_seen(site: &ArbiterSite) -> BTreeMap<String, Moment> {
     let mut last_seen = BTreeMap::new();
     let mut connected = BTreeSet::new();
     let mut last_at = Moment::default();
-    server.read_history(|head| {
+    let Some(file) = site.history() else {
+        return last_seen;
+    };
+    // The command `history` reports any faults.
+    let _ = file.read(|head, _| {
         match (head.event, &head.cluster) {
             ("node-connected", Some(cluster)) => {
                 connected.insert(cluster.to_string());

@@ -1,34 +1,28 @@
 //! The command `history`: the events of one cluster, or of all.
 
-use crate::installed::QNETD;
 use crate::reports;
 use libqdevice::report::{History, ServerReport};
-use libqdevice::server::QnetdSettings;
+use qdevice_admin::ArbiterSite;
 use qdevice_cli::cli::Context;
 use qdevice_cli::history::{DAEMON_TIME, HistoryOptions, Timeline, if_running};
 use qdevice_cli::table::Layout;
 use qdevice_cli::tool::Exit;
-use qdevice_health::events;
 use qdevice_system::answer::{Failed, Source};
-use qdevice_system::daemon_options::{self, DaemonOptions};
 use qdevice_system::deadline;
-use qdevice_system::history::HistoryFile;
 use qdevice_system::ipc::QnetdJson;
 use std::ffi::OsString;
 use std::fs::File;
 
 pub(crate) fn run(
     context: &Context,
+    site: &ArbiterSite,
     cluster: Option<OsString>,
     options: HistoryOptions,
 ) -> Result<Exit, Failed> {
     if options.layout() == Layout::Table {
         return reports::decisions(context, cluster);
     }
-    let socket = daemon_options::qnetd_socket(&context.socket);
-    let daemon = Source::at(&socket);
-    let settings: QnetdSettings = DaemonOptions::of(daemon, QNETD.0).settings();
-    let file = HistoryFile::beside(&settings.state_file, events::Source::Qnetd);
+    let (daemon, file) = (site.daemon(), site.history());
     let wanted = cluster.clone().map(|it| reports::name_of(it).to_string());
     let mut has_events = false;
     let mut timeline = Timeline::read(file.as_ref(), |head| {

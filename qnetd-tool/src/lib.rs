@@ -12,9 +12,9 @@ mod explain;
 mod fixture;
 mod forget;
 mod history;
-mod installed;
 mod metrics;
 mod reports;
+mod service;
 mod status;
 mod table;
 mod take_over;
@@ -24,6 +24,7 @@ pub use command_line::options;
 
 use cli::Command;
 use libqdevice::server::QnetdSettings;
+use qdevice_admin::ArbiterSite;
 use qdevice_cli::cli::Context;
 use qdevice_cli::shutdown;
 use qdevice_cli::tool::Exit;
@@ -45,6 +46,8 @@ pub fn commands() -> clap::Command {
 }
 
 fn execute(command: Command, context: &Context) -> Result<Exit, Failed> {
+    // `status` and `doctor` read it within their time limits, and mere requests do not need it.
+    let site = || ArbiterSite::read(&context.socket);
     Ok(match command {
         Command::Status { table: true, .. } | Command::Server => reports::server(context)?,
         Command::Status {
@@ -53,8 +56,10 @@ fn execute(command: Command, context: &Context) -> Result<Exit, Failed> {
         Command::Nodes { cluster } => reports::nodes(context, cluster)?,
         Command::Doctor => doctor::run(&context.socket, context.format),
         Command::Explain { cluster } => reports::explain(context, cluster.name())?,
-        Command::History { cluster, options } => history::run(context, cluster.name(), options)?,
-        Command::Clusters => clusters::run(context),
+        Command::History { cluster, options } => {
+            history::run(context, &site(), cluster.name(), options)?
+        }
+        Command::Clusters => clusters::run(context, &site()),
         Command::WhatIf {
             partitions,
             without,
@@ -68,10 +73,10 @@ fn execute(command: Command, context: &Context) -> Result<Exit, Failed> {
         Command::Watch => reports::watch(context)?,
         Command::TestHooks => qdevice_cli::doctor::test_hooks(context),
         Command::Metrics(options) => reports::metrics(context, options),
-        Command::Token(command) => certs::token(context, &command),
-        Command::Certs(options) => certs::certs(context, options),
-        Command::Backup(options) => backup::backup(context, &options),
-        Command::Restore(options) => backup::restore(context, &options),
+        Command::Token(command) => certs::token(context, &site(), &command),
+        Command::Certs(options) => certs::certs(context, site(), options),
+        Command::Backup(options) => backup::backup(context, &site(), &options),
+        Command::Restore(options) => backup::restore(context, &site(), &options),
         Command::TakeOver { cluster, options } => {
             take_over::run(context, &reports::name_of(cluster), options)
         }

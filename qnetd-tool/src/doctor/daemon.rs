@@ -1,15 +1,15 @@
 //! Checks that the daemon runs, and the options with which it runs.
 
-use crate::installed::QNETD;
+use crate::service::QNETD;
 use libqdevice::base::{Handover, TlsSupport};
 use libqdevice::report::{Code, ServerReport};
-use libqdevice::server::QnetdSettings;
+use qdevice_admin::ArbiterSite;
 use qdevice_cli::doctor::{is_stopped, without_report};
 use qdevice_health::checks::Finding;
 use qdevice_health::fix::by_hand;
 use qdevice_system::address;
-use qdevice_system::answer::{Failed, Source};
-use qdevice_system::daemon_options::{DaemonOptions, options_file};
+use qdevice_system::answer::Failed;
+use qdevice_system::daemon_options::options_file;
 use qdevice_system::supervisor::Supervisor;
 use std::io::ErrorKind;
 use std::net::{Ipv4Addr, TcpListener};
@@ -45,9 +45,8 @@ pub(super) fn check_daemon(status: &Result<ServerReport, Failed>, port: u16) -> 
 }
 
 /// Finds the option that an upgrade needs only while a node is down.
-pub(super) fn check_handover(daemon: Source<'_>) -> Option<Finding> {
-    let settings: QnetdSettings = DaemonOptions::of(daemon, DAEMON).settings();
-    (settings.vote_handover == Handover::AtOnce).then(|| {
+pub(super) fn check_handover(site: &ArbiterSite) -> Option<Finding> {
+    (site.options.settings.vote_handover == Handover::AtOnce).then(|| {
         Finding::warning(
             Code::EarlyHandover,
             "The arbiter is running with -S vote_handover=c, so both halves of a split cluster can be quorate for several \

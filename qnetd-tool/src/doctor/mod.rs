@@ -23,12 +23,11 @@ pub(crate) use cluster_names::ip;
 pub(crate) use daemon::DAEMON;
 pub(crate) use verdict::Verdict;
 
-use crate::installed::QNETD;
+use crate::service::QNETD;
 use daemon::{check_daemon, check_tls};
 use libqdevice::base::TlsSupport;
 use libqdevice::report::{ClusterList, ClusterReport, Code, ServerReport, Severity};
-use libqdevice::server::QnetdSettings;
-use qdevice_admin::{ServerCertificates, check_moved};
+use qdevice_admin::{ArbiterSite, ServerCertificates, check_moved};
 use qdevice_cli::doctor;
 use qdevice_cli::tool::Exit;
 use qdevice_health::checks::{Finding, worst};
@@ -36,7 +35,6 @@ use qdevice_health::fix::by_hand;
 use qdevice_system::address::is_own_address;
 use qdevice_system::answer::{Failed, Source};
 use qdevice_system::daemon_options;
-use qdevice_system::daemon_options::DaemonOptions;
 use qdevice_system::deadline::{self, Question, ask};
 use qdevice_system::ipc::QnetdJson;
 use qdevice_system::{Format, program};
@@ -44,38 +42,7 @@ use std::cmp::Reverse;
 use std::fs;
 use std::net::IpAddr;
 use std::os::unix::fs::MetadataExt as _;
-use std::path::{Path, PathBuf};
-
-/// Directories and port that the checks of the server use.
-#[derive(Debug, Clone)]
-struct Places {
-    /// Directory of the NSS database. Its parent belongs to the user of the daemon.
-    database: PathBuf,
-    /// Directory in which the daemon saves votes. `None` if it does not.
-    state: Option<PathBuf>,
-    /// Directory of the hooks.
-    hooks: PathBuf,
-    /// Port to check if the daemon is not running.
-    port: u16,
-}
-
-impl Places {
-    /// Returns those that the daemon uses.
-    fn of(daemon: Source<'_>) -> Self {
-        let options = DaemonOptions::of(daemon, DAEMON);
-        let settings: QnetdSettings = options.settings();
-        let port = options
-            .value('p')
-            .and_then(|port| port.to_str()?.parse().ok());
-        Self {
-            database: settings.nss_db_dir.into(),
-            state: Path::new(&settings.state_file).parent().map(Path::to_owned),
-            hooks: settings.event_hook.into(),
-            port: port.unwrap_or(5403),
-            // Another check reports invalid options.
-        }
-    }
-}
+use std::path::Path;
 
 pub(super) fn run(socket: &Path, format: Format) -> Exit {
     doctor::run("qnetd-doctor", format, || {
@@ -138,9 +105,8 @@ impl Diagnosis {
 
 /// Runs the checks. `socket` is that of the command line.
 pub(crate) fn diagnose(socket: &Path, checks: Checks) -> Diagnosis {
-    let socket = daemon_options::qnetd_socket(socket);
-    let daemon = Source::at(&socket);
-    let places = Places::of(daemon);
+    let site = ArbiterSite::read(socket);
+    let daemon = site.daemon();
     let reply = match checks {
         Checks::All => deadline::within(deadline::DOCTOR_FIRST_PART, || read(daemon)),
         Checks::OfStatus => read(daemon),
@@ -149,9 +115,9 @@ pub(crate) fn diagnose(socket: &Path, checks: Checks) -> Diagnosis {
         Ok((server, list)) => (Ok(server), list.clusters),
         Err(fault) => (Err(fault), Vec::new()),
     };
-    let database = places.database.clone();
+    let database = site.database.clone();
     let moved = ask("the database directory", move || check_moved(&database));
-    let findings = examine(&places, daemon, &server, &reports, checks);
+    let findings = examine(&site, &server, &reports, checks);
     let findings = match moved.answer().ok().flatten() {
         // All other fixes would start this server again.
         Some(moved) => vec![Finding::error(Code::NoDatabase, moved, by_hand(STAY_OFF))],
@@ -180,26 +146,25 @@ fn read(daemon: Source<'_>) -> Result<(ServerReport, ClusterList), Failed> {
 
 /// Checks the server. Problems that keep the daemon from starting come before the stopped daemon.
 fn examine(
-    places: &Places,
-    daemon: Source<'_>,
+    site: &ArbiterSite,
     reply: &Result<ServerReport, Failed>,
     clusters: &[ClusterReport],
     checks: Checks,
 ) -> Vec<Finding> {
     let status = reply.as_ref().ok();
     let boot = ask("the corosync-qnetd unit", daemon::check_boot);
-    let certificates = ServerCertificates::at(places.database.clone());
+    let copy = site.clone();
     let owners = ask("the certificate list", move || match checks {
-        Checks::All => certificates.owners().ok(),
+        Checks::All => ServerCertificates::of(&copy).owners().ok(),
         Checks::OfStatus => None,
     });
     let of_machine = match checks {
         Checks::All => vec![ask("the clock", || Vec::from_iter(check_clock()))],
         Checks::OfStatus => Vec::new(),
     };
-    let of_files = ask_files(places, daemon, status, checks);
+    let of_files = ask_files(site, status, checks);
     // This check may run a program, for which a late answer would leave no time.
-    let pending = daemon_options::check_pending_options(daemon, DAEMON);
+    let pending = daemon_options::check_pending_options(site.daemon(), DAEMON);
 
     let mut findings = Vec::from_iter(boot.answer().ok().flatten());
     findings.extend(daemon_options::check_options(
@@ -210,7 +175,8 @@ fn examine(
     for question in of_files.into_iter().chain(of_machine) {
         findings.extend(question.answer().unwrap_or_default());
     }
-    findings.push(check_daemon(reply, places.port));
+    // Another check reports an invalid port, and port 0 is never in use.
+    findings.push(check_daemon(reply, site.options.port().unwrap_or(0)));
     // The check of the certificates reports a database that cannot be read.
     let owners = owners.answer().ok().flatten();
     if let Some(status) = status {
@@ -220,38 +186,29 @@ fn examine(
         }
     }
     findings.extend(pending);
-    findings.extend(daemon::check_handover(daemon));
+    findings.extend(daemon::check_handover(site));
     findings.extend(daemon_options::check_option_files("/etc".as_ref(), DAEMON));
     findings
 }
 
 /// Starts the checks of the keys, the saved votes and the hooks.
 fn ask_files(
-    places: &Places,
-    daemon: Source<'_>,
+    site: &ArbiterSite,
     status: Option<&ServerReport>,
     checks: Checks,
 ) -> Vec<Question<Vec<Finding>>> {
+    let daemon = site.daemon();
     let running = daemon.user();
     let process = daemon.process();
     let mut questions = Vec::new();
     if status.is_none_or(|status| status.tls != TlsSupport::Unsupported) {
-        let places = places.clone();
+        let site = site.clone();
         questions.push(ask("the certificate database", move || {
-            check_keys(
-                &places,
-                running.or_else(|| next_user(&places.database)),
-                checks,
-            )
+            check_keys(&site, running.or_else(|| next_user(&site.database)), checks)
         }));
     }
-    let Places {
-        database,
-        state,
-        hooks,
-        ..
-    } = places.clone();
-    if let Some(state) = state {
+    let (database, hooks) = (site.database.clone(), site.options.hooks().to_owned());
+    if let Some(state) = site.options.state_dir().map(Path::to_owned) {
         questions.push(ask("the state directory", move || {
             let user = running.or_else(|| next_user(&database));
             vec![
@@ -276,12 +233,12 @@ fn next_user(database: &Path) -> Option<(u32, u32)> {
     })
 }
 
-fn check_keys(places: &Places, user: Option<(u32, u32)>, checks: Checks) -> Vec<Finding> {
+fn check_keys(site: &ArbiterSite, user: Option<(u32, u32)>, checks: Checks) -> Vec<Finding> {
     let mut findings =
-        Vec::from_iter(user.and_then(|user| files::check_access(&places.database, user)));
+        Vec::from_iter(user.and_then(|user| files::check_access(&site.database, user)));
     let is_unreadable = worst(&findings) == Severity::Error;
-    findings.extend(user.and_then(|user| files::check_tokens(&places.database, user)));
-    findings.extend(check_certificates(places, checks));
+    findings.extend(user.and_then(|user| files::check_tokens(&site.database, user)));
+    findings.extend(check_certificates(site, checks));
     if is_unreadable {
         // This tool has read the database with other rights than the daemon has.
         findings.retain(|finding| finding.severity != Severity::Ok);
@@ -289,14 +246,14 @@ fn check_keys(places: &Places, user: Option<(u32, u32)>, checks: Checks) -> Vec<
     findings
 }
 
-fn check_certificates(places: &Places, checks: Checks) -> Vec<Finding> {
-    let database = places.database.to_string_lossy();
-    let certificates = ServerCertificates::at(places.database.clone());
+fn check_certificates(site: &ArbiterSite, checks: Checks) -> Vec<Finding> {
+    let database = site.database.to_string_lossy();
+    let copy = site.clone();
     let checked = match checks {
         // With many clusters this can be late, and the findings about the files must not wait for
         // it.
-        Checks::All => ask(&database, move || certificates.check()).answer(),
-        Checks::OfStatus => Ok(certificates.check_own_files()),
+        Checks::All => ask(&database, move || ServerCertificates::of(&copy).check()).answer(),
+        Checks::OfStatus => Ok(ServerCertificates::of(site).check_own_files()),
     };
     doctor::of_certificate_check(checked.unwrap_or_default(), &database)
 }

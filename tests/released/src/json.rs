@@ -5,7 +5,7 @@ use crate::samples::TEXT;
 use crate::{Names, events};
 use anyhow::{Context, Result};
 use corosync_net_certutil::{qdevice_net_certutil, qnetd_certutil};
-use qdevice_admin::{Env, ServerCertificates};
+use qdevice_admin::{ArbiterSite, Env, ServerCertificates};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
@@ -42,7 +42,8 @@ fn certificates(fields: &mut Fields) -> Result<()> {
         out
     };
     run(qnetd_certutil, "-i --key-type p256");
-    let list = ServerCertificates::at(dir.path().join("qnetd/nssdb")).list()?;
+    let site = ArbiterSite::usual().with_database(dir.path().join("qnetd/nssdb"));
+    let list = ServerCertificates::of(&site).list()?;
     fields.add_output("certutil-list", &serde_json::to_vec(&list)?)?;
     fields.add_output(
         "certutil-check",

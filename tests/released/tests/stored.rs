@@ -10,7 +10,7 @@ use libqdevice::client::{CmapSnapshot, LastServers, LeftVote};
 use libqdevice::report::{HealthLevel, Moment, Severity};
 use libqdevice::server::{Action, Event, Memory, PeerId, Server, ServerConfig, StoredRegistry};
 use libqdevice::wire::{Init, Message, NodeListKind, NodeListReport, PreInit};
-use qdevice_admin::{Env, ServerCertificates};
+use qdevice_admin::{ArbiterSite, Env, ServerCertificates};
 use qdevice_health::checks::worst;
 use qdevice_health::events::{
     ClusterHealth, Delivery, Errand, KnownClusters, NodeProblems, Outbox, Source, StoredAlarms,
@@ -402,8 +402,8 @@ fn assert_text(found: impl AsRef<[u8]>, expected: &str) {
 /// Directory that the certificate programs use instead of `/etc/corosync`.
 const ETC: &str = "/run/etc";
 
-fn arbiter() -> ServerCertificates {
-    ServerCertificates::at(Path::new(ETC).join("qnetd/nssdb"))
+fn arbiter() -> ArbiterSite {
+    ArbiterSite::usual().with_database(Path::new(ETC).join("qnetd/nssdb"))
 }
 
 /// Runs a certificate program of today. Returns its output.
@@ -431,7 +431,9 @@ fn run(side: Side, args: &[&str]) -> String {
 /// Checks that the list shows every certificate that the release showed, with the same properties.
 fn assert_lists(side: Side, recorded: &str) {
     let today = match side {
-        Side::Server => serde_json::to_value(arbiter().list().unwrap()).unwrap(),
+        Side::Server => {
+            serde_json::to_value(ServerCertificates::of(&arbiter()).list().unwrap()).unwrap()
+        }
         Side::Node => json(&run(side, &["--list", "--json"])),
     };
     let recorded = json(recorded);
@@ -474,10 +476,12 @@ fn certificates_and_keys_can_be_used() {
         assert_lists(Side::Server, &read(release, "server.json"));
         assert_lists(Side::Node, &read(release, "node.json"));
         // Uses the CA's key and then the node's key.
-        arbiter().renew_shared("demo", None, None).unwrap();
+        ServerCertificates::of(&arbiter())
+            .renew_shared("demo", None, None)
+            .unwrap();
         let renewed = format!("{ETC}/qnetd/nssdb/cluster-demo.crt");
         run(Side::Node, &["-M", "-c", &renewed]);
-        let findings = arbiter().check();
+        let findings = ServerCertificates::of(&arbiter()).check();
         assert_eq!(worst(&findings), Severity::Ok, "{findings:?}");
         fs::remove_dir_all(ETC).unwrap();
 

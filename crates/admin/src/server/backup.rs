@@ -6,18 +6,17 @@
 
 use crate::server::archive::{self, Backup, Files};
 use crate::server::ca::existing_authority;
-use crate::server::daemon::control;
 use crate::server::database_dir::{self, FILES, is_ours, server_dir};
 use crate::server::host_files::{self, HostFiles};
 use crate::server::joined::JoinedDir;
 use crate::server::last_backup::LastBackup;
 use crate::server::new_file::{NewFile, create};
+use crate::server::site::ArbiterSite;
 use crate::shared::failure::Failure;
 use crate::shared::files::{lock, names_in};
 use crate::shared::inventory::read_crls;
 use chrono::Utc;
 use libqdevice::base::shell_word;
-use libqdevice::server::QnetdSettings;
 use qdevice_pki::certs::{
     AUTHORITY_FILE, CertError, Database, DenyList, Identity, LockedDir, MOVED_SUFFIX,
     SERVER_NICKNAME, Side,
@@ -34,19 +33,21 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 /// Fails if [`backup`] would.
-pub(super) fn check_backup(dir: &Path, file: &Path) -> Result<(), Failure> {
+pub(super) fn check_backup(site: &ArbiterSite, file: &Path) -> Result<(), Failure> {
+    let dir = &site.database;
     Database::existing_files(dir)?;
     check_target(file)?;
-    check_space(file, pack(&lock(dir)?, dir)?.len())
+    check_space(file, pack(&lock(dir)?, site)?.len())
 }
 
 /// Writes the backup to a new file, or to `out` if that is `-`. The server can keep running.
-pub fn backup(dir: &Path, file: &Path, out: &mut dyn Write) -> Result<(), Failure> {
+pub fn backup(site: &ArbiterSite, file: &Path, out: &mut dyn Write) -> Result<(), Failure> {
+    let dir = &site.database;
     Database::existing_files(dir)?;
     let record = LastBackup::of(dir);
-    let archive = pack(&lock(dir)?, dir)?;
+    let archive = pack(&lock(dir)?, site)?;
     write_new(file, out, &archive)?;
-    record.store(dir);
+    record.store(site);
     Ok(())
 }
 
@@ -101,11 +102,12 @@ fn revocations(files: &Files) -> BTreeSet<&[u8]> {
 }
 
 /// Replaces an earlier backup atomically.
-pub(super) fn replace_backup(dir: &Path, file: &Path) -> Result<(), Failure> {
+pub(super) fn replace_backup(site: &ArbiterSite, file: &Path) -> Result<(), Failure> {
+    let dir = &site.database;
     let record = LastBackup::of(dir);
-    let written = NewFile::write(file, &pack(&lock(dir)?, dir)?).and_then(NewFile::replace);
+    let written = NewFile::write(file, &pack(&lock(dir)?, site)?).and_then(NewFile::replace);
     written.map_err(|error| CertError::file(file, error))?;
-    record.store(dir);
+    record.store(site);
     Ok(())
 }
 
@@ -120,7 +122,7 @@ pub fn secrecy_warning(file: &Path) -> String {
 /// A server that was stopped for good.
 #[derive(Debug)]
 pub struct Moved {
-    dir: PathBuf,
+    site: ArbiterSite,
     was_running: bool,
 }
 
@@ -133,13 +135,20 @@ impl Moved {
         } else {
             (shown(file), shown(file))
         };
-        let disabled = disabled(&self.dir);
+        let disabled = disabled(&self.site.database);
         let [dir, disabled] =
-            [&self.dir, &disabled].map(|path| shell_word(&path.to_string_lossy()));
-        let undo = if self.dir.exists() { "/*" } else { "" };
-        let way_back = match Supervisor::find() {
+            [&self.site.database, &disabled].map(|path| shell_word(&path.to_string_lossy()));
+        let undo = if self.site.database.exists() {
+            "/*"
+        } else {
+            ""
+        };
+        let way_back = match self.site.supervisor {
             Supervisor::Systemd => {
-                format!("run: mv {disabled}{undo} {dir}, then {}", control("start"))
+                format!(
+                    "run: mv {disabled}{undo} {dir}, then {}",
+                    self.site.control("start")
+                )
             }
             Supervisor::Container => format!("restore {file} into a new volume"),
         };
@@ -150,7 +159,7 @@ impl Moved {
              Keep that directory, because it prevents the daemon from starting without TLS.\n\
              To undo the move, stop the new arbiter permanently and {way_back}"
         );
-        if self.was_running || !database_dir::is_mount_point(&self.dir) {
+        if self.was_running || !database_dir::is_mount_point(&self.site.database) {
             return steps;
         }
         format!(
@@ -178,14 +187,15 @@ fn is_resumed(dir: &Path) -> Result<bool, Failure> {
 }
 
 /// Fails if [`relocate`] would.
-pub(super) fn check_relocate(dir: &Path, file: &Path) -> Result<(), Failure> {
+pub(super) fn check_relocate(site: &ArbiterSite, file: &Path) -> Result<(), Failure> {
+    let dir = &site.database;
     check_target(file)?;
     check_outside(dir, file)?;
-    find_server()?;
+    find_server(site)?;
     if is_resumed(dir)? {
         Ok(())
     } else {
-        check_backup(dir, file)
+        check_backup(site, file)
     }
 }
 
@@ -209,31 +219,32 @@ fn check_outside(dir: &Path, file: &Path) -> Result<(), Failure> {
 /// Disables the database before it writes the file. So there are never two servers that can start,
 /// even if this program is killed. Stops the server as late as possible, so that a failure leaves
 /// it running.
-pub fn relocate(dir: &Path, file: &Path, out: &mut dyn Write) -> Result<Moved, Failure> {
+pub fn relocate(site: &ArbiterSite, file: &Path, out: &mut dyn Write) -> Result<Moved, Failure> {
+    let dir = &site.database;
     let disabled = disabled(dir);
     let failed = |error: io::Error| CertError::file(dir, error);
     check_target(file)?;
     check_outside(dir, file)?;
     let is_resumed = is_resumed(dir)?;
-    let server = find_server()?;
+    let server = find_server(site)?;
     let moved = Moved {
-        dir: dir.to_owned(),
+        site: site.clone(),
         was_running: server.is_some(),
     };
     if is_resumed {
         // The earlier run may have been killed between two files.
         database_dir::take_out(dir, &disabled).map_err(failed)?;
-        stop_server(server, server_dir(dir))?;
-        write_new(file, out, &pack(&lock(&disabled)?, dir)?)?;
+        stop_server(server, site)?;
+        write_new(file, out, &pack(&lock(&disabled)?, site)?)?;
         return Ok(moved);
     }
     let locked = lock(dir)?;
     // With a damaged database, the server would not start again, neither here nor there.
-    let archive = pack(&locked, dir)?;
+    let archive = pack(&locked, site)?;
     check_space(file, archive.len())?;
     if !moved.was_running {
         // A server that this program cannot reach may run nevertheless.
-        Stopped::check(server_dir(dir))?;
+        Stopped::check(site)?;
     }
     if Database::files(&disabled).is_some() {
         // The server has moved away and back before.
@@ -241,7 +252,7 @@ pub fn relocate(dir: &Path, file: &Path, out: &mut dyn Write) -> Result<Moved, F
     }
     let stopped = database_dir::take_out(dir, &disabled)
         .map_err(|error| failed(error).into())
-        .and_then(|()| stop_server(server, server_dir(dir)));
+        .and_then(|()| stop_server(server, site));
     if stopped.is_err() {
         database_dir::put_in(&disabled, dir).map_err(failed)?;
     }
@@ -256,7 +267,7 @@ pub fn relocate(dir: &Path, file: &Path, out: &mut dyn Write) -> Result<Moved, F
         database_dir::put_in(&disabled, dir).map_err(failed)?;
         format!(
             "The arbiter was not moved. Start it again: {}",
-            control("start")
+            site.control("start")
         )
     };
     let cause = failure.lines(Side::Server).join("\n");
@@ -266,8 +277,8 @@ pub fn relocate(dir: &Path, file: &Path, out: &mut dyn Write) -> Result<Moved, F
 /// Packs the files of a locked database directory into an archive. Fails if `--restore` would
 /// refuse it.
 ///
-/// `usual_dir` is the place of the database before an interrupted move.
-fn pack(locked: &LockedDir, usual_dir: &Path) -> Result<Vec<u8>, Failure> {
+/// After an interrupted move, that directory is not the database of `site`.
+fn pack(locked: &LockedDir, site: &ArbiterSite) -> Result<Vec<u8>, Failure> {
     locked.roll_back()?;
     let dir = locked.dir();
     let mut files = read_files(dir)?;
@@ -278,7 +289,7 @@ fn pack(locked: &LockedDir, usual_dir: &Path) -> Result<Vec<u8>, Failure> {
         return Err(CertError::ChangedMeanwhile { dir }.into());
     }
     let failed = |error| CertError::file(dir, error);
-    if let Some(settings) = HostFiles::read(usual_dir).pack().map_err(failed)? {
+    if let Some(settings) = HostFiles::read(site).pack().map_err(failed)? {
         files.insert(host_files::ARCHIVE.into(), settings);
     }
     Ok(archive::write(&files).map_err(failed)?)
@@ -338,20 +349,23 @@ pub(super) struct Stopped {
 }
 
 impl Stopped {
-    /// Takes both locks of the server whose database is in `dir`. Fails if the server runs.
+    /// Takes both locks of the server. Fails if the server runs.
     ///
-    /// The lock on `dir` also detects a server in another container. The C server locks only the
-    /// file with its process id.
-    pub(super) fn check(dir: &Path) -> Result<Self, Failure> {
+    /// The lock on the directory above the database also detects a server in another container. The
+    /// C server locks only the file with its process id.
+    pub(super) fn check(site: &ArbiterSite) -> Result<Self, Failure> {
         let running = || {
             Failure::failed(format!(
                 "corosync-qnetd is running. Stop it first: {}",
-                control("stop")
+                site.control("stop")
             ))
         };
-        let dir =
-            lock_directory(dir, FlockOperation::NonBlockingLockExclusive).map_err(|_| running())?;
-        let path = PathBuf::from(QnetdSettings::default().lock_file);
+        let dir = lock_directory(
+            server_dir(&site.database),
+            FlockOperation::NonBlockingLockExclusive,
+        )
+        .map_err(|_| running())?;
+        let path = PathBuf::from(&site.options.settings.lock_file);
         // A file that we create would belong to root, and the server could not open it.
         let process = if path.exists() {
             Some(LockFile::acquire(&path).map_err(|_| running())?)
@@ -364,14 +378,13 @@ impl Stopped {
 
 /// Connects to the running server. Returns `None` if it does not run, or if this user may not stop
 /// it.
-fn find_server() -> Result<Option<UnixStream>, Failure> {
-    let settings = QnetdSettings::default();
-    let Ok(server) = ipc_client::connect(Path::new(&settings.local_socket_file)) else {
+fn find_server(site: &ArbiterSite) -> Result<Option<UnixStream>, Failure> {
+    let Ok(server) = ipc_client::connect(site.daemon().socket()) else {
         return Ok(None);
     };
-    let is_first =
-        fs::read_to_string(settings.lock_file).is_ok_and(|process| process.trim() == "1");
-    if is_first || Supervisor::find() == Supervisor::Container {
+    let is_first = fs::read_to_string(&site.options.settings.lock_file)
+        .is_ok_and(|process| process.trim() == "1");
+    if is_first || site.supervisor == Supervisor::Container {
         return Err(Failure::failed(
             "corosync-qnetd is the main process of this container, and stopping it would terminate this command too. Stop the \
              container, then run this command in a new container with the same volume",
@@ -381,13 +394,13 @@ fn find_server() -> Result<Option<UnixStream>, Failure> {
 }
 
 /// Asks a running server to stop and waits until it has stopped.
-fn stop_server(server: Option<UnixStream>, dir: &Path) -> Result<Stopped, Failure> {
+fn stop_server(server: Option<UnixStream>, site: &ArbiterSite) -> Result<Stopped, Failure> {
     let Some(server) = server else {
-        return Stopped::check(dir);
+        return Stopped::check(site);
     };
     let _ = ipc_client::ask(server, b"shutdown\n", &mut io::sink(), &mut io::sink());
     for _ in 0..100 {
-        if let Ok(stopped) = Stopped::check(dir) {
+        if let Ok(stopped) = Stopped::check(site) {
             return Ok(stopped);
         }
         #[expect(
@@ -398,7 +411,7 @@ fn stop_server(server: Option<UnixStream>, dir: &Path) -> Result<Stopped, Failur
     }
     Err(Failure::failed(format!(
         "corosync-qnetd did not stop. Stop it manually: {}",
-        control("stop")
+        site.control("stop")
     )))
 }
 

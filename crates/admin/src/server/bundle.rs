@@ -2,9 +2,9 @@
 //! the C package.
 
 use crate::server::ca::existing_authority;
-use crate::server::daemon::record_signing;
 use crate::server::database_dir::owner_of;
 use crate::server::joined::JoinedDir;
+use crate::server::site::ArbiterSite;
 use crate::server::tokens::valid_certificates;
 use crate::shared::env::Env;
 use crate::shared::failure::Failure;
@@ -17,7 +17,7 @@ use qdevice_pki::certs::{
 use qdevice_system::secret_output;
 
 /// Creates a key and a certificate for a cluster. Prints a script that installs both on a node.
-pub fn print(env: &mut Env<'_>, name: CertifiedName) -> Result<(), Failure> {
+pub fn print(env: &mut Env<'_>, site: &ArbiterSite, name: CertifiedName) -> Result<(), Failure> {
     let dir = env.existing_database(Side::Server)?;
     secret_output::make_private()?;
     // Much shorter than an RSA key. All versions of the C programs accept it.
@@ -48,7 +48,7 @@ pub fn print(env: &mut Env<'_>, name: CertifiedName) -> Result<(), Failure> {
             "Cannot write the output: {error}. Delete the incomplete text, and run this command again"
         ))
     })?;
-    record_signing(&dir, name.as_str());
+    site.record_signing(name.as_str());
     Ok(())
 }
 

@@ -1,4 +1,4 @@
-use crate::server::daemon::record_signing;
+use crate::server::site::ArbiterSite;
 use crate::shared::env::Env;
 use crate::shared::failure::{Deferred, Failure};
 use crate::shared::files::{Owner, apply_umask, lock, must_exist, read_as};
@@ -86,6 +86,7 @@ fn create_authority(
 /// Issues the certificate for a cluster's request.
 pub fn sign(
     env: &mut Env<'_>,
+    site: &ArbiterSite,
     request: &Path,
     cluster: Deferred<CertifiedName>,
     days: Option<Days>,
@@ -108,7 +109,7 @@ pub fn sign(
     let authority = after_certificates_of(request.name(), &dir, authority)?;
     let certificate = authority.certify_cluster(&request, Utc::now())?;
     file.write(&certificate)?;
-    record_signing(&dir, request.name().as_str());
+    site.record_signing(request.name().as_str());
     let stored = file.path();
     env.print(format_args!("Certificate stored in {}", stored.display()));
     Ok(())

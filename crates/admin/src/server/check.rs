@@ -1,10 +1,10 @@
 use crate::server::ca::existing_authority;
 use crate::server::last_backup::LastBackup;
+use crate::server::site::ArbiterSite;
 use crate::server::superseded;
 use crate::shared::check::{
     CLOCK, ON_A_NODE, check_chain, check_dates, check_policy, describe, load_identity, policy_fault,
 };
-use crate::shared::env::Env;
 use crate::shared::files;
 use crate::shared::findings::Findings;
 use crate::shared::inventory::Status;
@@ -21,27 +21,27 @@ use qdevice_pki::certs::{
 use std::path::Path;
 
 /// Checks the database, the server's certificates and those that it has signed.
-pub(crate) fn check(env: &mut Env<'_>, findings: &mut Findings) {
-    if let Some(identity) = check_server(env, findings) {
-        check_clusters(&env.database(Side::Server), &identity, findings);
+pub(crate) fn check(site: &ArbiterSite, findings: &mut Findings) {
+    if let Some(identity) = check_server(site, findings) {
+        check_clusters(site, &identity, findings);
     }
 }
 
 /// Checks the database and the server's certificates. Returns them, unless they cannot be loaded.
-pub(super) fn check_server(env: &mut Env<'_>, findings: &mut Findings) -> Option<Identity> {
-    let dir = env.database(Side::Server);
-    if let Some(text) = check_moved(&dir) {
+pub(super) fn check_server(site: &ArbiterSite, findings: &mut Findings) -> Option<Identity> {
+    let dir = &site.database;
+    if let Some(text) = check_moved(dir) {
         findings.error(Code::NoDatabase, text, "corosync-qnetd-tool doctor");
         return None;
     }
-    if let Err(error @ CertError::NoDatabase { .. }) = Database::existing_files(&dir) {
+    if let Err(error @ CertError::NoDatabase { .. }) = Database::existing_files(dir) {
         findings.failed_with_advice(&error, WITHOUT_DATABASE);
         return None;
     }
-    let identity = load_identity(&dir, SERVER_NICKNAME, Side::Server, findings)?;
-    check_authority(&dir, &identity, findings);
-    check_own(&dir, &identity, findings);
-    check_deny_list(&dir, &identity, findings);
+    let identity = load_identity(dir, SERVER_NICKNAME, Side::Server, findings)?;
+    check_authority(dir, &identity, findings);
+    check_own(dir, &identity, findings);
+    check_deny_list(site, &identity, findings);
     Some(identity)
 }
 
@@ -139,7 +139,8 @@ fn check_own(dir: &Path, identity: &Identity, findings: &mut Findings) {
     }
 }
 
-fn check_deny_list(dir: &Path, identity: &Identity, findings: &mut Findings) {
+fn check_deny_list(site: &ArbiterSite, identity: &Identity, findings: &mut Findings) {
+    let dir = &site.database;
     let file = dir.join(DenyList::FILE);
     match read_deny_list(dir) {
         Ok(list) => {
@@ -149,7 +150,7 @@ fn check_deny_list(dir: &Path, identity: &Identity, findings: &mut Findings) {
                 1 => "1 certificate is revoked".to_owned(),
                 _ => format!("{count} certificates are revoked"),
             });
-            if LastBackup::is_outdated(dir, &list) {
+            if LastBackup::is_outdated(site, &list) {
                 findings.warning(
                     Code::BackupOutdated,
                     "A certificate has been revoked since the last backup, so restoring that \
@@ -170,12 +171,13 @@ fn check_deny_list(dir: &Path, identity: &Identity, findings: &mut Findings) {
 }
 
 /// Checks the latest certificate of each cluster, if its file still exists.
-fn check_clusters(dir: &Path, identity: &Identity, findings: &mut Findings) {
+fn check_clusters(site: &ArbiterSite, identity: &Identity, findings: &mut Findings) {
+    let dir = &site.database;
     let mut entries = match from_files(dir, &Filter::All, Utc::now()) {
         Ok(entries) => entries,
         Err(error) => return findings.failed(&error),
     };
-    superseded::mark(dir, &mut entries);
+    superseded::mark(site, &mut entries);
     let mut valid = 0;
     for entry in entries.iter().filter(|entry| !entry.is_replaced()) {
         let mut anchors = identity.anchors.iter();

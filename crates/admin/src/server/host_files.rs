@@ -5,26 +5,26 @@
 //! to the daemon's database, so a backup of any other database does not have them.
 
 use crate::server::archive::Backup;
-use crate::server::daemon::{Daemon, NAME, is_same_dir};
 use crate::server::database_dir::owner_of;
 use crate::server::new_file::path_in_proc;
+use crate::server::options::ArbiterOptions;
 use crate::server::saved_file::{self, SavedFile, SavedFiles};
+use crate::server::site::ArbiterSite;
 use crate::shared::files::open_unlinked;
 use crate::shared::inventory::has_clusters;
 use chrono::Utc;
-use libqdevice::server::{Memory, QnetdSettings, StoredRegistry};
+use libqdevice::server::StoredRegistry;
 use qdevice_pki::certs::CertError;
-use qdevice_system::address::is_own_address;
+use qdevice_system::daemon_options::qnetd::NAME;
 use qdevice_system::daemon_options::{DaemonOptions, options_file};
 use qdevice_system::notify::hooks::is_trusted;
 use qdevice_system::os_error::Plain;
-use qdevice_system::stored_file::{self, with_suffix};
+use qdevice_system::stored_file::with_suffix;
 use qdevice_system::supervisor::Supervisor;
 use rustix::fs::OFlags;
 use rustix::process::geteuid;
 use std::fs::{self, DirBuilder, File, Metadata};
 use std::io::{self, ErrorKind};
-use std::net::{IpAddr, ToSocketAddrs as _};
 use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _, chown};
 use std::path::{Path, PathBuf};
 
@@ -57,23 +57,23 @@ pub(super) enum Existing {
     Keep,
 }
 
-/// Returns a warning for each file that a backup of the database in `dir` lacks.
-pub fn left_out(dir: &Path) -> Vec<String> {
-    HostFiles::read(dir).left_out
+/// Returns a warning for each file that a backup lacks.
+pub fn left_out(site: &ArbiterSite) -> Vec<String> {
+    HostFiles::read(site).left_out
 }
 
 /// Returns the database directory of the daemon after a restore, if that restores its options.
-pub fn database_of(backup: &Backup) -> Option<PathBuf> {
-    let settings: QnetdSettings = HostFiles::of(backup).ok()?.options()?.settings();
-    Some(settings.nss_db_dir.into())
+pub fn database_of(site: &ArbiterSite, backup: &Backup) -> Option<PathBuf> {
+    let options = HostFiles::of(backup).ok()?.options(site)?;
+    Some(options.database().to_owned())
 }
 
 impl HostFiles {
-    /// Reads the files of the daemon, if its database is in `dir`.
-    pub(super) fn read(dir: &Path) -> Self {
+    /// Reads the files of the daemon, if the command works on its database.
+    pub(super) fn read(site: &ArbiterSite) -> Self {
+        let dir = &site.database;
         let mut found = Self::default();
-        let daemon = Daemon::find();
-        if !daemon.uses(dir) {
+        if !site.uses_database() {
             return found;
         }
         let (_, group) = owner_of(dir).ids();
@@ -81,10 +81,10 @@ impl HostFiles {
         found.add(OPTIONS, &options, read_through_link(&options, group));
         let mail = Path::new(MAIL_FILE);
         found.add(MAIL, mail, read_through_link(mail, group));
-        if let Some(path) = registry_file(&daemon.settings) {
+        if let Some(path) = site.options.registry_file() {
             found.add(CLUSTERS, &path, read_registry(&path, group));
         }
-        let hooks = Path::new(&daemon.settings.event_hook);
+        let hooks = site.options.hooks();
         let added = found.add_hooks(hooks, group);
         found.note(hooks, added);
         found
@@ -145,32 +145,34 @@ impl HostFiles {
     }
 
     /// Returns the options, if a restore may activate them on this machine.
-    fn options(&self) -> Option<DaemonOptions> {
-        let options = DaemonOptions::in_text(self.get(OPTIONS)?.bytes(), NAME)?;
-        let settings: QnetdSettings = options.settings();
-        let is_usable = can_write_etc() && is_new_arbiter(&settings) && can_listen(&options);
-        (is_usable && !options.is_empty()).then_some(options)
+    fn options(&self, site: &ArbiterSite) -> Option<ArbiterOptions> {
+        let options = ArbiterOptions::in_text(self.get(OPTIONS)?.bytes())?;
+        let is_usable =
+            can_write_etc(site) && is_new_arbiter(site, &options) && options.can_listen();
+        is_usable.then_some(options)
     }
 
-    /// Puts the files in their places, if the daemon will then use the database in `dir`. Returns
+    /// Puts the files in their places, if the daemon will then use the database of `site`. Returns
     /// sentences about what it has done.
-    pub(super) fn restore(&self, dir: &Path, existing: Existing) -> Result<Vec<String>, CertError> {
+    pub(super) fn restore(
+        &self,
+        site: &ArbiterSite,
+        existing: Existing,
+    ) -> Result<Vec<String>, CertError> {
+        let dir = &site.database;
         if self.files.is_empty() && existing == Existing::Replace {
             return Ok(vec![NO_FILES.to_owned()]);
         }
         let options = match existing {
-            Existing::Replace => self.options(),
+            Existing::Replace => self.options(site),
             Existing::Keep => None,
         };
-        let settings = match &options {
-            Some(options) => options.settings(),
-            None => Daemon::find().settings,
-        };
-        if !self.files.is_empty() && !is_same_dir(dir, Path::new(&settings.nss_db_dir)) {
+        let next = options.as_ref().unwrap_or(&site.options);
+        if !self.files.is_empty() && !next.uses(dir) {
             return Ok(vec![format!(
                 "The options and hooks in the backup were not restored, because they belong to a \
                  daemon with the database {}.",
-                settings.nss_db_dir
+                next.database().display()
             )]);
         }
         let mut restore = Restore {
@@ -179,13 +181,13 @@ impl HostFiles {
             suffix: Utc::now().format("old-%Y%m%d%H%M%S%3f").to_string(),
             report: Vec::new(),
         };
-        if let (Some(file), Some(path)) = (self.get(CLUSTERS), registry_file(&settings)) {
+        if let (Some(file), Some(path)) = (self.get(CLUSTERS), next.registry_file()) {
             let restored = restore.put_registry(file, &path);
             restored.map_err(|error| CertError::file(path, error))?;
         }
-        if can_write_etc() {
+        if can_write_etc(site) {
             self.restore_options(&mut restore, options.is_some())?;
-            self.restore_others(&mut restore, Path::new(&settings.event_hook));
+            self.restore_others(&mut restore, next.hooks());
         } else if self.files.keys().any(|name| name != Path::new(CLUSTERS)) {
             restore.report.push(NOT_ROOT.to_owned());
         }
@@ -204,14 +206,16 @@ impl HostFiles {
                 .put_for_root("the options", file, &path)
                 .map_err(failed);
         }
-        let saved = DaemonOptions::in_text(file.bytes(), NAME).unwrap_or_default();
-        if saved.is_empty() || fs::read(&path).is_ok_and(|present| present == file.bytes()) {
+        let Some(saved) = ArbiterOptions::in_text(file.bytes()) else {
+            return Ok(());
+        };
+        if fs::read(&path).is_ok_and(|present| present == file.bytes()) {
             return Ok(());
         }
         let beside = with_suffix(&path, ".from-backup");
         file.write(&beside, None, (0, restore.daemon.1))
             .map_err(failed)?;
-        let reason = if can_listen(&saved) {
+        let reason = if saved.can_listen() {
             "this arbiter has its own options or is already in use"
         } else {
             "their -l names an address that this machine does not have"
@@ -339,34 +343,18 @@ fn options_in_effect() -> PathBuf {
 }
 
 /// Whether the daemon has no options or clusters that it could lose by getting these settings.
-fn is_new_arbiter(settings: &QnetdSettings) -> bool {
+fn is_new_arbiter(site: &ArbiterSite, saved: &ArbiterOptions) -> bool {
     let text = fs::read(options_in_effect()).unwrap_or_default();
-    let has_options = DaemonOptions::in_text(&text, NAME).is_some_and(|own| !own.is_empty());
-    let daemon = Daemon::find();
-    let state = fs::read(&daemon.settings.state_file).unwrap_or_default();
-    let has_served = Memory::from_text(&state).is_ok_and(|memory| memory.has_clusters());
+    let has_options = ArbiterOptions::in_text(&text).is_some();
+    let database = site.options.database();
     // The checks of a restore protect only the database that it writes.
-    let abandons_clusters = !daemon.uses(Path::new(&settings.nss_db_dir))
-        && has_clusters(&daemon.database).unwrap_or(daemon.database.exists());
-    !(has_options || has_served || abandons_clusters)
+    let abandons_clusters =
+        !saved.uses(database) && has_clusters(database).unwrap_or(database.exists());
+    !(has_options || site.has_served() || abandons_clusters)
 }
 
-fn can_write_etc() -> bool {
-    geteuid().is_root() && Supervisor::find() != Supervisor::Container
-}
-
-fn registry_file(settings: &QnetdSettings) -> Option<PathBuf> {
-    stored_file::beside(&settings.state_file, StoredRegistry::EXTENSION)
-}
-
-/// Whether the daemon could listen here. Its `-l` may name an address of the original machine.
-fn can_listen(options: &DaemonOptions) -> bool {
-    let Some(host) = options.value('l') else {
-        return true;
-    };
-    let found = (&*host.to_string_lossy(), 0).to_socket_addrs();
-    let is_usable = |ip: IpAddr| ip.is_unspecified() || is_own_address(ip);
-    found.is_ok_and(|mut addresses| addresses.any(|address| is_usable(address.ip())))
+fn can_write_etc(site: &ArbiterSite) -> bool {
+    geteuid().is_root() && site.supervisor != Supervisor::Container
 }
 
 /// Reads a file in a directory that only root can change.

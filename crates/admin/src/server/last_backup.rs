@@ -3,7 +3,7 @@
 //! The file is beside the daemon's state file, because any change of the database directory makes
 //! the daemon discard its saved votes.
 
-use crate::server::daemon::Daemon;
+use crate::server::site::ArbiterSite;
 use libqdevice::base::parse_stored;
 use qdevice_pki::certs::{DenyList, read_deny_list};
 use qdevice_system::durable;
@@ -30,10 +30,10 @@ impl LastBackup {
         }
     }
 
-    /// Stores the record, if `dir` is the daemon's database. A failure costs only a reminder, so it
+    /// Stores the record, if the daemon uses this database. A failure costs only a reminder, so it
     /// is ignored.
-    pub(super) fn store(&self, dir: &Path) {
-        if let Some(path) = file_for(dir) {
+    pub(super) fn store(&self, site: &ArbiterSite) {
+        if let Some(path) = file_for(site) {
             let write = |file: &mut _| Ok(serde_json::to_writer(file, self)?);
             let _ = stored_file::replace(&path, READABLE, write)
                 .and_then(|()| durable::sync_name(&path));
@@ -41,11 +41,11 @@ impl LastBackup {
     }
 
     /// Whether a backup is known to have been made, and lacks an entry of `list`.
-    pub(super) fn is_outdated(dir: &Path, list: &DenyList) -> bool {
+    pub(super) fn is_outdated(site: &ArbiterSite, list: &DenyList) -> bool {
         if list.fingerprints().is_empty() {
             return false;
         }
-        let text = file_for(dir).and_then(|path| fs::read(path).ok());
+        let text = file_for(site).and_then(|path| fs::read(path).ok());
         let record = text.and_then(|text| parse_stored::<Self>(&text, &[VERSION]).ok());
         record.is_some_and(|record| revoked(list).any(|one| !record.revoked.contains(&one)))
     }
@@ -55,10 +55,9 @@ fn revoked(list: &DenyList) -> impl Iterator<Item = String> {
     list.fingerprints().iter().map(ToString::to_string)
 }
 
-fn file_for(dir: &Path) -> Option<PathBuf> {
-    let daemon = Daemon::find();
-    let path = stored_file::beside(&daemon.settings.state_file, "backup")?;
-    daemon.uses(dir).then_some(path)
+fn file_for(site: &ArbiterSite) -> Option<PathBuf> {
+    let path = site.options.state_file("backup")?;
+    site.uses_database().then_some(path)
 }
 
 const VERSION: u64 = 1;

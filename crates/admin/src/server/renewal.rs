@@ -1,8 +1,8 @@
 //! `certs renew`: replaces a certificate. The old one is used until the new one is imported.
 
 use crate::server::ca::{SignedFile, after_certificates_of, existing_authority};
-use crate::server::daemon::{record, record_signing};
 use crate::server::database_dir::server_dir;
+use crate::server::site::ArbiterSite;
 use crate::shared::check::policy_fault;
 use crate::shared::failure::Failure;
 use crate::shared::files::{Owner, lock, must_exist, read_as};
@@ -73,11 +73,12 @@ pub(super) fn check_shared(dir: &Path, cluster: &str, given: Option<&Path>) -> R
 ///
 /// `given` is a file with the old certificate, for a database that has no record of it.
 pub(super) fn renew_shared(
-    dir: &Path,
+    site: &ArbiterSite,
     cluster: &str,
     given: Option<&Path>,
     days: Option<Days>,
 ) -> Result<Renewed, Failure> {
+    let dir = &site.database;
     Database::existing_files(dir)?;
     let name = cluster_name(cluster.as_ref())?;
     let locked = lock(dir)?;
@@ -89,7 +90,7 @@ pub(super) fn renew_shared(
     let authority = after_certificates_of(&name, dir, authority)?;
     let certificate = authority.renew(&old, Profile::Cluster, Utc::now())?;
     file.write(&certificate)?;
-    record_signing(dir, name.as_str());
+    site.record_signing(name.as_str());
     Ok(Renewed {
         file: file.path(),
         end: date(Description::of(&certificate)?.end),
@@ -140,7 +141,8 @@ fn certificate_to_renew(
 ///
 /// If the key is missing or too weak, the server also gets a new key. The nodes need no change,
 /// because the CA stays.
-pub(super) fn renew_server(dir: &Path, days: Option<Days>) -> Result<String, CertError> {
+pub(super) fn renew_server(site: &ArbiterSite, days: Option<Days>) -> Result<String, CertError> {
+    let dir = &site.database;
     Database::existing_files(dir)?;
     let locked = lock(dir)?;
     let authority = existing_authority(dir)?.valid_for(days);
@@ -170,8 +172,8 @@ pub(super) fn renew_server(dir: &Path, days: Option<Days>) -> Result<String, Cer
         }
         database.import_certificate(&certificate, SERVER_NICKNAME)
     })?;
-    let what = (None, "a new certificate for the arbiter");
-    record(dir, &EventKind::CertificateSigned, &[what]);
+    let what = "a new certificate for the arbiter".to_owned();
+    site.record(EventKind::CertificateSigned, None, Some(what));
     Ok(date(Description::of(&certificate)?.end))
 }
 

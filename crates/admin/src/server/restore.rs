@@ -3,13 +3,13 @@
 use crate::server::archive::{self, Backup, Files};
 use crate::server::backup::{Stopped, check_usable};
 use crate::server::ca::existing_authority;
-use crate::server::daemon::Daemon;
-use crate::server::database_dir::{self, is_ours, owner_of, server_dir};
+use crate::server::database_dir::{self, is_ours, owner_of};
 use crate::server::host_files::{Existing, HostFiles};
 use crate::server::joined::{JoinedDir, linked, make_for};
 use crate::server::last_backup::LastBackup;
 use crate::server::merge::{Merged, merge};
 use crate::server::new_file::create;
+use crate::server::site::ArbiterSite;
 use crate::shared::failure::Failure;
 use crate::shared::files::{Owner, lock, open_unlinked};
 use crate::shared::inventory::from_files;
@@ -49,9 +49,10 @@ pub fn check(dir: &Path, backup: &Backup) -> Result<(), Failure> {
 ///
 /// Also returns sentences about the settings. They come first, so that an interrupted restore can
 /// be repeated.
-pub fn restore(dir: &Path, backup: &Backup) -> Result<(Restored, Vec<String>), Failure> {
+pub fn restore(site: &ArbiterSite, backup: &Backup) -> Result<(Restored, Vec<String>), Failure> {
+    let dir = &site.database;
     let settings = HostFiles::of(backup)?;
-    let _stopped = Stopped::check(server_dir(dir))?;
+    let _stopped = Stopped::check(site)?;
     let locked = if dir.exists() { Some(lock(dir)?) } else { None };
     let new = database_dir::spare(dir, "new");
     remove(&new)?;
@@ -59,18 +60,18 @@ pub fn restore(dir: &Path, backup: &Backup) -> Result<(Restored, Vec<String>), F
         unpack(backup.files(), &new, dir, owner_of(dir))?;
         let present = compare_identity(&new, dir)?;
         let existing = match present {
-            Present::Same if Daemon::find().uses(dir) => Existing::Keep,
+            Present::Same if site.uses_database() => Existing::Keep,
             Present::Same | Present::Replaceable => Existing::Replace,
         };
-        Ok((present, settings.restore(dir, existing)?))
+        Ok((present, settings.restore(site, existing)?))
     };
     match (prepare(), &locked) {
         (Ok((Present::Same, report)), Some(locked)) => {
-            Ok((Restored::Merged(keep_identity(&new, locked)?), report))
+            Ok((Restored::Merged(keep_identity(site, &new, locked)?), report))
         }
         (Ok((_, report)), _) => {
             let restored = replace(&new, dir).map_err(|error| CertError::file(dir, error))?;
-            LastBackup::of(dir).store(dir);
+            LastBackup::of(dir).store(site);
             Ok((restored, report))
         }
         (Err(failure), _) => discard(&new).and(Err(failure)),
@@ -78,11 +79,11 @@ pub fn restore(dir: &Path, backup: &Backup) -> Result<(Restored, Vec<String>), F
 }
 
 /// Takes the news of the unpacked backup in `new`, and removes it.
-fn keep_identity(new: &Path, locked: &LockedDir) -> Result<Merged, Failure> {
+fn keep_identity(site: &ArbiterSite, new: &Path, locked: &LockedDir) -> Result<Merged, Failure> {
     let merged = merge(new, locked);
     let backup = LastBackup::of(new);
     if backup == LastBackup::of(locked.dir()) {
-        backup.store(locked.dir());
+        backup.store(site);
     }
     discard(new)?;
     // Another machine may have given votes under this identity. The server ignores state that is

@@ -1,6 +1,6 @@
 //! Adds certificates to the list that the server rejects.
 
-use crate::server::daemon::record;
+use crate::server::site::ArbiterSite;
 use crate::server::tokens::{end_tokens, ended_text};
 use crate::shared::failure::Failure;
 use crate::shared::files::{lock, must_exist, read_as};
@@ -76,11 +76,16 @@ pub struct Revoked {
 }
 
 impl Revoked {
-    /// Returns the cluster and the description of each certificate that was valid until now.
-    fn news(&self) -> Vec<(Option<&str>, &str)> {
-        let new = self.certificates.iter().filter(|(_, is_new)| *is_new);
-        new.map(|(one, _)| (one.clusters.first().map(String::as_str), one.what.as_str()))
-            .collect()
+    /// Adds each certificate that was valid until now to the history.
+    fn record(&self, site: &ArbiterSite) {
+        for (one, _) in self.certificates.iter().filter(|(_, is_new)| *is_new) {
+            let cluster = one.clusters.first().map(|name| name.as_str().into());
+            site.record(
+                EventKind::CertificateRevoked,
+                cluster,
+                Some(one.what.clone()),
+            );
+        }
     }
 
     /// Returns a line for each certificate, and for the tokens of each cluster.
@@ -135,7 +140,8 @@ pub(super) fn describe_selected(
 }
 
 /// Revokes certificates, and all tokens of their clusters.
-pub(super) fn revoke(dir: &Path, revocation: &Revocation) -> Result<Revoked, Failure> {
+pub(super) fn revoke(site: &ArbiterSite, revocation: &Revocation) -> Result<Revoked, Failure> {
+    let dir = &site.database;
     Database::existing_files(dir)?;
     let now = Utc::now();
     let locked = lock(dir)?;
@@ -166,7 +172,7 @@ pub(super) fn revoke(dir: &Path, revocation: &Revocation) -> Result<Revoked, Fai
     let staging = locked.stage()?;
     if list != before {
         publish(&locked, &staging, &list)?;
-        record(dir, &EventKind::CertificateRevoked, &revoked.news());
+        revoked.record(site);
     }
     if let Some(cluster) = revocation.cluster() {
         let names = other_spellings(cluster, &entries).into_iter();
@@ -179,17 +185,14 @@ pub(super) fn revoke(dir: &Path, revocation: &Revocation) -> Result<Revoked, Fai
 
 /// Fails if a node that a revocation names is connected with a certificate of which the database
 /// has no record.
-pub(super) fn check_connected(
-    dir: &Path,
-    revocation: &Revocation,
-    daemon: Source<'_>,
-) -> Result<(), Failure> {
+pub(super) fn check_connected(site: &ArbiterSite, revocation: &Revocation) -> Result<(), Failure> {
+    let dir = &site.database;
     let (cluster, only_node) = match revocation {
         Revocation::Cluster(cluster) => (cluster.as_str(), None),
         Revocation::Node { cluster, node } => (cluster.as_str(), Some(node)),
         Revocation::Fingerprint(_) | Revocation::File(_) => return Ok(()),
     };
-    let mut users = users_of_certificates(cluster, daemon);
+    let mut users = users_of_certificates(cluster, site.daemon());
     if users.is_empty() {
         return Ok(());
     }
@@ -226,16 +229,16 @@ pub(super) fn check_connected(
 /// Warns if other nodes are connected with a certificate of the node that a revocation names, as
 /// after a copy of its key.
 pub(super) fn danger_to_other_nodes(
-    dir: &Path,
+    site: &ArbiterSite,
     revocation: &Revocation,
-    daemon: Source<'_>,
 ) -> Result<Option<String>, Failure> {
+    let dir = &site.database;
     let Revocation::Node { cluster, node } = revocation else {
         return Ok(None);
     };
     let now = Utc::now();
     let entries = revocation.candidates(dir, now)?;
-    let mut users = users_of_certificates(cluster, daemon);
+    let mut users = users_of_certificates(cluster, site.daemon());
     let others: Vec<String> = selected(revocation, dir, &entries, now)?
         .iter()
         .filter_map(|one| users.remove(&one.fingerprint.to_string()))

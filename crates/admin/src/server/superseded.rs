@@ -1,7 +1,7 @@
 //! Finds expiring certificates that need no warning, because their nodes have obtained new ones
 //! with a token.
 
-use crate::server::daemon::Daemon;
+use crate::server::site::ArbiterSite;
 use crate::shared::inventory::{Entry, Status, mark_revoked};
 use crate::shared::listing::Listing;
 use libqdevice::report::ClusterList;
@@ -9,18 +9,19 @@ use qdevice_pki::certs::{CertError, Phase, Role, Side};
 use qdevice_system::ipc::QnetdJson;
 use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::Path;
 
-/// Lists the certificates of the server whose database is in `dir`.
-pub(crate) fn listing(dir: &Path) -> Result<Listing, CertError> {
+/// Lists the certificates of the server.
+pub(crate) fn listing(site: &ArbiterSite) -> Result<Listing, CertError> {
+    let dir = &site.database;
     let mut listing = Listing::read(dir, Side::Server)?;
-    mark(dir, listing.entries_mut());
+    mark(site, listing.entries_mut());
     Ok(listing)
 }
 
 /// Marks the expiring certificates that are revoked or superseded. A shared one is superseded once
 /// every node has its own.
-pub(super) fn mark(dir: &Path, entries: &mut [Entry]) {
+pub(super) fn mark(site: &ArbiterSite, entries: &mut [Entry]) {
+    let dir = &site.database;
     // Another check reports a list that cannot be read.
     let _ = mark_revoked(dir, entries);
     let mut renewed: BTreeMap<Vec<String>, BTreeSet<String>> = BTreeMap::new();
@@ -32,7 +33,7 @@ pub(super) fn mark(dir: &Path, entries: &mut [Entry]) {
                 .insert(node.clone());
         }
     }
-    let sizes = LazyCell::new(|| cluster_sizes(dir));
+    let sizes = LazyCell::new(|| cluster_sizes(site));
     for entry in entries {
         let is_expiring = matches!(
             entry.status,
@@ -53,12 +54,11 @@ pub(super) fn mark(dir: &Path, entries: &mut [Entry]) {
 }
 
 /// Returns the number of nodes of each connected cluster. Empty if the daemon cannot tell.
-fn cluster_sizes(dir: &Path) -> BTreeMap<String, usize> {
-    let daemon = Daemon::find();
-    if !daemon.uses(dir) {
+fn cluster_sizes(site: &ArbiterSite) -> BTreeMap<String, usize> {
+    if !site.uses_database() {
         return BTreeMap::new();
     }
-    let list = daemon.source().ask::<ClusterList>(&QnetdJson::List(None));
+    let list = site.daemon().ask::<ClusterList>(&QnetdJson::List(None));
     list.iter()
         .flat_map(|list| &list.clusters)
         .map(|cluster| {

@@ -3,6 +3,7 @@
 use crate::server::ca::existing_authority;
 use crate::server::database_dir::{owner_of, server_dir};
 use crate::server::joined::JoinedDir;
+use crate::server::site::ArbiterSite;
 use crate::server::token_address::{Listener, TokenAddress};
 use crate::shared::failure::Failure;
 use crate::shared::files::lock;
@@ -12,7 +13,6 @@ use chrono::Utc;
 use libqdevice::base::{host_text, shell_word};
 use qdevice_pki::certs::{CertError, CertifiedName, Database, JoinToken, LockedDir, OpenTokens};
 use qdevice_system::problem::Problem;
-use qdevice_system::supervisor::Supervisor;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 use std::time::Duration;
@@ -66,13 +66,10 @@ impl TokenRequest {
 }
 
 /// Fails if [`issue`] would, once the database exists.
-pub(super) fn check(
-    dir: &Path,
-    request: &TokenRequest,
-    listener: &Listener,
-) -> Result<(), Failure> {
+pub(super) fn check(site: &ArbiterSite, request: &TokenRequest) -> Result<(), Failure> {
+    let dir = &site.database;
     let name = cluster_name(request.cluster.as_ref())?;
-    request.address(dir, listener)?;
+    request.address(dir, &site.options.listener()?)?;
     if Database::files(dir).is_some() {
         request.check_uniqueness(dir, &name)?;
         existing_authority(dir)?;
@@ -82,18 +79,13 @@ pub(super) fn check(
 }
 
 /// Creates a token.
-///
-/// `daemon_user` is the user of the running daemon, who must be able to read the token.
-pub(super) fn issue(
-    dir: &Path,
-    request: &TokenRequest,
-    listener: &Listener,
-    daemon_user: Option<u32>,
-) -> Result<Issued, Failure> {
+pub(super) fn issue(site: &ArbiterSite, request: &TokenRequest) -> Result<Issued, Failure> {
+    let dir = &site.database;
     let name = cluster_name(request.cluster.as_ref())?;
     Database::existing_files(dir)?;
+    let listener = &site.options.listener()?;
     let address = request.address(dir, listener)?;
-    let warnings = address.warnings(listener);
+    let warnings = address.warnings(listener, site.supervisor);
     let (host, port) = address.host_and_port();
     let locked = lock(dir)?;
     request.check_uniqueness(dir, &name)?;
@@ -118,7 +110,7 @@ pub(super) fn issue(
         expires: date(expires),
         warnings,
     };
-    if let Err(failure) = check_readable(dir, daemon_user) {
+    if let Err(failure) = check_readable(site) {
         // If this fails too, the token expires unused.
         let _ = joined.write_tokens(&old_tokens);
         return Err(failure);
@@ -126,10 +118,11 @@ pub(super) fn issue(
     Ok(issued)
 }
 
-/// Fails if the daemon cannot read the tokens. Only the owner of their file can, because they are
-/// secret.
-fn check_readable(dir: &Path, daemon_user: Option<u32>) -> Result<(), Failure> {
-    let Some(user) = daemon_user.filter(|user| *user != 0) else {
+/// Fails if the running daemon cannot read the tokens. Only the owner of their file can, because
+/// they are secret.
+fn check_readable(site: &ArbiterSite) -> Result<(), Failure> {
+    let dir = &site.database;
+    let Some((user, _)) = site.daemon().user().filter(|(user, _)| *user != 0) else {
         return Ok(());
     };
     let joined = dir.join(JoinedDir::NAME);
@@ -160,11 +153,7 @@ fn check_readable(dir: &Path, daemon_user: Option<u32>) -> Result<(), Failure> {
     let reason = format!(
         "corosync-qnetd runs as user {user}, which cannot use the tokens in {joined}. No token was created"
     );
-    Err(Problem::by_hand(
-        reason,
-        format!("run {}", Supervisor::find().as_root(&command)),
-    )
-    .into())
+    Err(Problem::by_hand(reason, format!("run {}", site.supervisor.as_root(&command))).into())
 }
 
 pub(super) fn is_enrolled(dir: &Path, cluster: &str) -> Result<bool, Failure> {

@@ -42,7 +42,7 @@ fn socket<S: Settings + Default>(given: &Path, name: &'static str, of: fn(S) -> 
 }
 
 /// Options of a daemon on this host.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub struct DaemonOptions(Vec<Given>);
 
 impl DaemonOptions {

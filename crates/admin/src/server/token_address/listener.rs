@@ -1,48 +1,16 @@
 //! The address and port on which corosync-qnetd listens.
 
-use qdevice_pki::certs::parse_host;
-use qdevice_system::daemon_options::DaemonOptions;
 use std::net::IpAddr;
-use std::num::ParseIntError;
 
 /// The options `-l`, `-p` and `-4` of the daemon.
 #[derive(Debug, Clone)]
-pub struct Listener {
-    host: Option<String>,
-    port: u16,
-    has_option_4: bool,
-}
-
-impl Default for Listener {
-    fn default() -> Self {
-        Self {
-            host: None,
-            port: 5403,
-            has_option_4: false,
-        }
-    }
+pub(crate) struct Listener {
+    pub(crate) host: Option<String>,
+    pub(crate) port: u16,
+    pub(crate) has_option_4: bool,
 }
 
 impl Listener {
-    /// Fails if `-p` is not a port.
-    pub fn of(options: &DaemonOptions) -> Result<Self, ParseIntError> {
-        let host = options
-            .value('l')
-            .and_then(|value| parse_host(value.to_str()?));
-        Ok(Self {
-            host: host.map(|(host, _)| host),
-            port: match options.value('p') {
-                Some(port) => port.to_string_lossy().parse()?,
-                None => Self::default().port,
-            },
-            has_option_4: options.value('4').is_some(),
-        })
-    }
-
-    pub(super) const fn port(&self) -> u16 {
-        self.port
-    }
-
     /// Returns the value of `-l`, unless it stands for all addresses, or for the end of a tunnel on
     /// this machine.
     pub(super) fn remote_host(&self) -> Option<&str> {

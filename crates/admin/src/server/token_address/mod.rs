@@ -5,7 +5,7 @@ mod listener;
 mod own;
 mod remembered;
 
-pub use listener::Listener;
+pub(crate) use listener::Listener;
 
 use crate::server::joined::JoinedDir;
 use crate::shared::failure::Failure;
@@ -48,12 +48,12 @@ impl TokenAddress {
         let earlier = remembered.as_ref().ok();
         let configured = earlier
             .and_then(|it| it.of_cluster(cluster))
-            .or_else(|| Some((listener.remote_host()?.to_owned(), listener.port())))
+            .or_else(|| Some((listener.remote_host()?.to_owned(), listener.port)))
             .or_else(|| earlier?.newest());
         let ((host, port), origin) = match (given, configured) {
             (Some(address), _) => (address, Origin::Given),
             (None, Some(address)) => (address, Origin::Configured),
-            (None, None) => ((own::own_host()?, listener.port()), Origin::Detected),
+            (None, None) => ((own::own_host()?, listener.port), Origin::Detected),
         };
         Ok(Self {
             host,
@@ -82,13 +82,13 @@ impl TokenAddress {
         Ok(())
     }
 
-    pub(super) fn warnings(&self, listener: &Listener) -> Vec<String> {
+    pub(super) fn warnings(&self, listener: &Listener, supervisor: Supervisor) -> Vec<String> {
         let mut problems = Vec::new();
         if let Some(error) = &self.fault_of_file {
             let reason = format!("The addresses used in earlier tokens are unknown. {error}");
             problems.push(Problem::by_hand(reason, "delete that file"));
         }
-        match Supervisor::find() {
+        match supervisor {
             Supervisor::Container => {
                 problems.extend(self.inner_address());
                 problems.extend(self.missing_ipv6());

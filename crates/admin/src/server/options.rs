@@ -1,0 +1,106 @@
+//! The options of corosync-qnetd, as far as the commands on its host depend on them. No other code
+//! of the commands interprets them.
+
+use crate::server::token_address::Listener;
+use crate::shared::failure::Failure;
+use libqdevice::server::{QnetdSettings, StoredRegistry};
+use qdevice_pki::certs::parse_host;
+use qdevice_system::address::is_own_address;
+use qdevice_system::daemon_options::DaemonOptions;
+use qdevice_system::daemon_options::qnetd::NAME;
+use qdevice_system::stored_file;
+use std::fs;
+use std::net::{IpAddr, ToSocketAddrs as _};
+use std::path::{Path, PathBuf};
+
+/// The options of the running daemon, of its unit, or in a backup.
+///
+/// Invalid ones are tolerated, so that a daemon that cannot start can still be examined and saved.
+#[derive(Debug, Clone)]
+pub struct ArbiterOptions {
+    given: DaemonOptions,
+    pub settings: QnetdSettings,
+}
+
+impl ArbiterOptions {
+    pub(super) fn of(given: DaemonOptions) -> Self {
+        Self {
+            settings: given.settings(),
+            given,
+        }
+    }
+
+    /// Returns the options in the text of an options file. `None` if it has none.
+    pub(super) fn in_text(text: &[u8]) -> Option<Self> {
+        let given = DaemonOptions::in_text(text, NAME)?;
+        (!given.is_empty()).then(|| Self::of(given))
+    }
+
+    pub fn database(&self) -> &Path {
+        self.settings.nss_db_dir.as_ref()
+    }
+
+    /// Whether the daemon has its database in `dir`, possibly by another path.
+    pub(super) fn uses(&self, dir: &Path) -> bool {
+        let paths = (fs::canonicalize(dir), fs::canonicalize(self.database()));
+        dir == self.database() || matches!(paths, (Ok(one), Ok(other)) if one == other)
+    }
+
+    /// Returns the directory of the hooks, or the only hook.
+    pub fn hooks(&self) -> &Path {
+        self.settings.event_hook.as_ref()
+    }
+
+    /// Returns the directory in which the daemon saves votes. `None` if it does not.
+    pub fn state_dir(&self) -> Option<&Path> {
+        Path::new(&self.settings.state_file).parent()
+    }
+
+    /// Returns the file with this extension beside the state file. `None` if that is disabled.
+    pub(super) fn state_file(&self, extension: &str) -> Option<PathBuf> {
+        stored_file::beside(&self.settings.state_file, extension)
+    }
+
+    pub(super) fn registry_file(&self) -> Option<PathBuf> {
+        self.state_file(StoredRegistry::EXTENSION)
+    }
+
+    /// Whether TLS is switched off, so that nodes need no certificates.
+    pub fn is_plain(&self) -> bool {
+        let tls = self.given.value('s');
+        tls.is_some_and(|value| value.eq_ignore_ascii_case("off"))
+    }
+
+    /// Returns the port. `None` if `-p` is invalid.
+    pub fn port(&self) -> Option<u16> {
+        match self.given.value('p') {
+            Some(port) => port.to_str()?.parse().ok(),
+            None => Some(DEFAULT_PORT),
+        }
+    }
+
+    pub(super) fn listener(&self) -> Result<Listener, Failure> {
+        let invalid = "The -p option of corosync-qnetd is not a valid port number";
+        let host = self
+            .given
+            .value('l')
+            .and_then(|value| parse_host(value.to_str()?));
+        Ok(Listener {
+            host: host.map(|(host, _)| host),
+            port: self.port().ok_or_else(|| Failure::failed(invalid))?,
+            has_option_4: self.given.value('4').is_some(),
+        })
+    }
+
+    /// Whether the daemon could listen on this machine. Its `-l` may name the address of another.
+    pub(super) fn can_listen(&self) -> bool {
+        let Some(host) = self.given.value('l') else {
+            return true;
+        };
+        let found = (&*host.to_string_lossy(), 0).to_socket_addrs();
+        let is_usable = |ip: IpAddr| ip.is_unspecified() || is_own_address(ip);
+        found.is_ok_and(|mut addresses| addresses.any(|address| is_usable(address.ip())))
+    }
+}
+
+const DEFAULT_PORT: u16 = 5403;
