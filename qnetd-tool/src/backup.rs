@@ -5,7 +5,7 @@ use anyhow::{Result, bail};
 use clap::{Args, ValueHint};
 use libqdevice::base::Protection;
 use libqdevice::report::ClusterList;
-use qdevice_admin::server::host_files::database_of;
+use qdevice_admin::server::settings_restore::database_of;
 use qdevice_admin::{ArbiterSite, Restored, ServerCertificates, secrecy_warning};
 use qdevice_cli::change::{self, Change, ChangeOptions};
 use qdevice_cli::cli::Context;

@@ -28,6 +28,7 @@ mod restoring;
 mod revocation;
 mod saved_files;
 mod secret_output;
+mod settings;
 mod together;
 mod token_address;
 mod tool;

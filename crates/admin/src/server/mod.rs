@@ -18,6 +18,8 @@ pub(crate) mod renewal;
 pub mod restore;
 pub mod revocation;
 mod saved_file;
+mod settings_plan;
+pub mod settings_restore;
 pub(crate) mod site;
 pub(crate) mod superseded;
 mod terms;

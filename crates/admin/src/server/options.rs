@@ -10,7 +10,7 @@ use qdevice_system::daemon_options::DaemonOptions;
 use qdevice_system::daemon_options::qnetd::NAME;
 use qdevice_system::stored_file;
 use std::fs;
-use std::net::{IpAddr, ToSocketAddrs as _};
+use std::net::{IpAddr, ToSocketAddrs as _, UdpSocket};
 use std::path::{Path, PathBuf};
 
 /// The options of the running daemon, of its unit, or in a backup.
@@ -98,7 +98,9 @@ impl ArbiterOptions {
             return true;
         };
         let found = (&*host.to_string_lossy(), 0).to_socket_addrs();
-        let is_usable = |ip: IpAddr| ip.is_unspecified() || is_own_address(ip);
+        // A machine without IPv6 lacks ::1.
+        let has_loopback = |ip: IpAddr| ip.is_loopback() && UdpSocket::bind((ip, 0)).is_ok();
+        let is_usable = |ip: IpAddr| ip.is_unspecified() || has_loopback(ip) || is_own_address(ip);
         found.is_ok_and(|mut addresses| addresses.any(|address| is_usable(address.ip())))
     }
 }

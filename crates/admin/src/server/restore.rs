@@ -4,11 +4,13 @@ use crate::server::archive::{self, Backup, Files};
 use crate::server::backup::{Stopped, check_usable};
 use crate::server::ca::existing_authority;
 use crate::server::database_dir::{self, is_ours, owner_of};
-use crate::server::host_files::{Existing, HostFiles};
+use crate::server::host_files::HostFiles;
 use crate::server::joined::{JoinedDir, linked, make_for};
 use crate::server::last_backup::LastBackup;
 use crate::server::merge::{Merged, merge};
 use crate::server::new_file::create;
+use crate::server::settings_plan::Existing;
+use crate::server::settings_restore;
 use crate::server::site::ArbiterSite;
 use crate::shared::failure::Failure;
 use crate::shared::files::{Owner, lock, open_unlinked};
@@ -63,7 +65,10 @@ pub fn restore(site: &ArbiterSite, backup: &Backup) -> Result<(Restored, Vec<Str
             Present::Same if site.uses_database() => Existing::Keep,
             Present::Same | Present::Replaceable => Existing::Replace,
         };
-        Ok((present, settings.restore(site, existing)?))
+        Ok((
+            present,
+            settings_restore::restore(site, &settings, existing)?,
+        ))
     };
     match (prepare(), &locked) {
         (Ok((Present::Same, report)), Some(locked)) => {

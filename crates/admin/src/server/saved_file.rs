@@ -2,6 +2,7 @@
 
 use crate::server::new_file::create;
 use crate::shared::files::open_unlinked;
+use nix::unistd;
 use qdevice_pki::certs::FileOwner;
 use qdevice_system::durable;
 use qdevice_system::stored_file::with_suffix;
@@ -11,7 +12,7 @@ use std::fs::{self, Metadata};
 use std::io::{self, Read as _};
 use std::os::unix::fs::{MetadataExt as _, symlink};
 use std::path::{Path, PathBuf};
-use tar::EntryType;
+use tar::{EntryType, Header};
 
 /// Saved files by their names in the archive.
 pub(super) type SavedFiles = BTreeMap<PathBuf, SavedFile>;
@@ -21,11 +22,50 @@ pub(super) enum SavedFile {
     Regular {
         bytes: Vec<u8>,
         mode: u32,
-        /// Whether the file has the group of the daemon, whose number differs between machines.
-        has_daemon_group: bool,
+        group: Group,
     },
     Link(PathBuf),
 }
+
+/// Group of a saved file. Its number may differ between machines.
+#[derive(Clone, PartialEq, Eq)]
+pub(super) enum Group {
+    Root,
+    Daemon,
+    /// The name of any other group, or its number if it has no name that fits into an archive.
+    Other(String),
+}
+
+impl Group {
+    fn of(id: u32, daemon_group: u32) -> Self {
+        if id == 0 {
+            return Self::Root;
+        }
+        if id == daemon_group {
+            return Self::Daemon;
+        }
+        match unistd::Group::from_gid(id.into()) {
+            Ok(Some(group)) if group.name.len() <= MAX_GROUP_NAME => Self::Other(group.name),
+            Ok(_) | Err(_) => Self::Other(id.to_string()),
+        }
+    }
+
+    fn in_header(header: &Header) -> io::Result<Self> {
+        Ok(match header.groupname_bytes() {
+            Some(name) if !name.is_empty() => Self::Other(String::from_utf8_lossy(name).into()),
+            Some(_) | None if header.gid()? == 1 => Self::Daemon,
+            Some(_) | None => Self::Root,
+        })
+    }
+}
+
+/// Returns the number of a group. `None` if this machine lacks it.
+fn group_id(name: &str) -> Option<u32> {
+    Some(unistd::Group::from_name(name).ok()??.gid.as_raw())
+}
+
+/// Size of the field in a tar header, in bytes.
+const MAX_GROUP_NAME: usize = 32;
 
 impl SavedFile {
     /// Reads a file or link, without following the link.
@@ -44,9 +84,26 @@ impl SavedFile {
         let saved = Self::Regular {
             bytes,
             mode: found.mode() & 0o777,
-            has_daemon_group: found.gid() == daemon_group && daemon_group != 0,
+            group: Group::of(found.gid(), daemon_group),
         };
         Ok((saved, found))
+    }
+
+    /// Whether the same file is at `path`.
+    pub(super) fn is_at(&self, path: &Path, daemon_group: u32) -> bool {
+        Self::read(path, daemon_group).is_ok_and(|(present, _)| present == *self)
+    }
+
+    /// Returns the group of the file, if this machine lacks it. [`write`](Self::write) then gives
+    /// the file to the group root.
+    pub(super) fn missing_group(&self) -> Option<&str> {
+        match self {
+            Self::Regular {
+                group: Group::Other(name),
+                ..
+            } if group_id(name).is_none() => Some(name),
+            Self::Regular { .. } | Self::Link(_) => None,
+        }
     }
 
     /// Returns the contents. A link has none.
@@ -69,13 +126,14 @@ impl SavedFile {
         let _ = fs::remove_file(&temporary);
         match self {
             Self::Link(target) => symlink(target, &temporary)?,
-            Self::Regular {
-                bytes,
-                mode,
-                has_daemon_group,
-            } => {
+            Self::Regular { bytes, mode, group } => {
                 let file = create(&temporary, bytes)?;
-                let owner = Some((user, if *has_daemon_group { daemon_group } else { 0 }));
+                let group = match group {
+                    Group::Root => 0,
+                    Group::Daemon => daemon_group,
+                    Group::Other(name) => group_id(name).unwrap_or(0),
+                };
+                let owner = Some((user, group));
                 FileOwner { mode: *mode, owner }.give(&file)?;
                 file.sync_all()?;
             }
@@ -91,7 +149,7 @@ impl SavedFile {
 pub(super) fn pack(files: &SavedFiles) -> io::Result<Vec<u8>> {
     let mut archive = tar::Builder::new(Vec::new());
     for (name, file) in files {
-        let mut header = tar::Header::new_gnu();
+        let mut header = Header::new_gnu();
         header.set_size(file.bytes().len() as u64);
         match file {
             SavedFile::Link(target) => {
@@ -99,13 +157,12 @@ pub(super) fn pack(files: &SavedFiles) -> io::Result<Vec<u8>> {
                 header.set_mode(0o777);
                 archive.append_link(&mut header, name, target)?;
             }
-            SavedFile::Regular {
-                bytes,
-                mode,
-                has_daemon_group,
-            } => {
+            SavedFile::Regular { bytes, mode, group } => {
                 header.set_mode(*mode);
-                header.set_gid((*has_daemon_group).into());
+                header.set_gid((*group == Group::Daemon).into());
+                if let Group::Other(name) = group {
+                    header.set_groupname(name)?;
+                }
                 archive.append_data(&mut header, name, bytes.as_slice())?;
             }
         }
@@ -126,7 +183,7 @@ pub(super) fn unpack(archive: &[u8]) -> io::Result<SavedFiles> {
             let file = SavedFile::Regular {
                 bytes,
                 mode: entry.header().mode()? & 0o777,
-                has_daemon_group: entry.header().gid()? == 1,
+                group: Group::in_header(entry.header())?,
             };
             files.insert(name, file);
         }

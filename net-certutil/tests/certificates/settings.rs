@@ -1,0 +1,119 @@
+//! The settings in a backup: options, hooks and mail settings.
+
+use crate::host::{Host, OURS, tool};
+use std::fs;
+use test_support::daemon::Daemon;
+use test_support::servers::{free_address, ours};
+
+pub(crate) const FILE: &str = "/etc/corosync/arbiter.tar";
+pub(crate) const HOOKS: &str = "/etc/corosync/qnetd/hooks.d";
+
+/// Creates a host with a CA, and runs a script in its directory of hooks.
+pub(crate) fn with_hooks(script: &str) -> Option<Host> {
+    let host = Host::new()?;
+    host.run_ok(OURS.server, &["-i"]);
+    let script = format!("umask 022; mkdir {HOOKS}; cd {HOOKS}; {script}");
+    host.run_ok("sh", &["-ec", &script]);
+    Some(host)
+}
+
+/// Creates an empty host that has the backup of another one.
+pub(crate) fn with_backup_of(original: &Host) -> Host {
+    let host = Host::new().unwrap();
+    fs::copy(original.path("arbiter.tar"), host.path("arbiter.tar")).unwrap();
+    host
+}
+
+#[test]
+fn commands_follow_the_given_socket() {
+    const SOCKET: &str = "/run/own.sock";
+    const DATABASE: &str = "/etc/corosync/own/db";
+    let Some(host) = with_hooks("install /dev/null own") else {
+        return;
+    };
+    fs::create_dir(host.path("own")).unwrap();
+    host.run_ok(OURS.server, &["-i", "--database", DATABASE]);
+    host.run_ok(
+        OURS.server,
+        &["--bundle", "-n", "c", "--database", DATABASE],
+    );
+    let address = free_address().unwrap();
+    let (ip, port) = (address.ip().to_string(), address.port().to_string());
+    let settings = format!(
+        "local_socket_file={SOCKET},lock_file=/run/own.pid,nss_db_dir={DATABASE},\
+         state_file=/var/lib/own.json"
+    );
+    let program = ours("corosync-qnetd");
+    let args = ["-l", &ip, "-p", &port, "-S", &settings];
+    let command = host.command(program.to_str().unwrap(), &args);
+    let mut daemon = Daemon::start(command, host.etc()).unwrap();
+    let run = |args: &[&str]| host.tool_ok(&[&["-p", SOCKET], args].concat());
+
+    run(&["backup", FILE]);
+    let list = format!("tar -xOf {FILE} settings.tar | tar -t");
+    assert!(host.run_ok("sh", &["-c", &list]).contains("hooks/own\n"));
+    run(&["certs", "revoke", "c", "--yes"]);
+    let history = fs::read_to_string(host.path("lib/own.history")).unwrap();
+    assert!(history.contains("certificate-revoked"), "{history}");
+    run(&["backup", "/etc/corosync/moved.tar", "--move", "--yes"]);
+    assert!(daemon.child.wait().unwrap().success());
+}
+
+/// Each command has its own `/etc/default` and its own network.
+#[test]
+fn restores_options_with_a_loopback_address() {
+    const OPTIONS: &str = "/etc/default/corosync-qnetd";
+    let Some(original) = with_hooks("") else {
+        return;
+    };
+    for (address, place) in [
+        ("127.0.0.1", OPTIONS),
+        ("::1", OPTIONS),
+        ("localhost", OPTIONS),
+        ("192.0.2.9", "/etc/default/corosync-qnetd.from-backup"),
+    ] {
+        let line = format!("COROSYNC_QNETD_OPTIONS='-l {address}'");
+        let script = format!("echo \"{line}\" >{OPTIONS}; {} backup {FILE} --yes", tool());
+        original.run_ok("sh", &["-ec", &script]);
+        let script = format!(
+            "ip link set lo up; {} --restore {FILE}; cat {place}",
+            OURS.server
+        );
+        let output = with_backup_of(&original).run_ok("unshare", &["-n", "sh", "-ec", &script]);
+        assert!(output.ends_with(&format!("{line}\n")), "{output}");
+    }
+}
+
+#[test]
+fn restore_keeps_a_group_or_warns() {
+    let script = "install -g daemon -m 750 /dev/null known; install -g 54321 /dev/null foreign";
+    let Some(original) = with_hooks(script) else {
+        return;
+    };
+    original.run_ok(OURS.server, &["--backup", FILE]);
+    let host = with_backup_of(&original);
+    let output = host.run_ok(OURS.server, &["--restore", FILE]);
+    assert!(
+        output.contains("foreign had the group 54321, which"),
+        "{output}"
+    );
+    assert!(!output.contains("known had"), "{output}");
+    let groups = format!("cd {HOOKS}; stat -c '%n %G' *");
+    assert_eq!(
+        host.run_ok("sh", &["-c", &groups]),
+        "foreign root\nknown daemon\n"
+    );
+}
+
+#[test]
+fn restore_escapes_control_characters() {
+    let script = r#"install /dev/null "$(printf 'a\033[2J\nb')"; ln -s "$(printf '/\033c')" link"#;
+    let Some(original) = with_hooks(script) else {
+        return;
+    };
+    original.run_ok(OURS.server, &["--backup", FILE]);
+    let output = with_backup_of(&original).run_ok(OURS.server, &["--restore", FILE]);
+    assert!(output.contains(r"hooks.d/a\u{1b}[2J\nb"), "{output}");
+    assert!(output.contains(r"a link to /\u{1b}c"), "{output}");
+    assert!(!output.contains('\x1b'), "{output}");
+}
