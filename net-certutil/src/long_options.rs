@@ -4,7 +4,6 @@
 use qdevice_admin::ArbiterSite;
 use qdevice_admin::server::archive::Backup;
 use qdevice_admin::server::backup::{self, secrecy_warning};
-use qdevice_admin::server::host_files;
 use qdevice_admin::server::restore::{self, Restored};
 use qdevice_admin::server::revocation::fault_of_list;
 use qdevice_admin::shared::env::Env;
@@ -16,9 +15,11 @@ use std::path::Path;
 
 pub(crate) fn backup(env: &mut Env<'_>, site: &ArbiterSite, file: &Path) -> Result<(), Failure> {
     prepare_output(file)?;
-    backup::backup(site, file, env.out)?;
+    let left_out = backup::backup(site, file, env.out)?;
     warn_of_invalid_list(env, site);
-    warn_of_missing_settings(env, site);
+    for warning in left_out {
+        env.print_error(warning);
+    }
     env.print_error(secrecy_warning(file));
     Ok(())
 }
@@ -26,7 +27,9 @@ pub(crate) fn backup(env: &mut Env<'_>, site: &ArbiterSite, file: &Path) -> Resu
 pub(crate) fn relocate(env: &mut Env<'_>, site: &ArbiterSite, file: &Path) -> Result<(), Failure> {
     prepare_output(file)?;
     let moved = backup::relocate(site, file, env.out)?;
-    warn_of_missing_settings(env, site);
+    for warning in &moved.left_out {
+        env.print_error(warning);
+    }
     env.print_error(moved.next_steps(file, "corosync-qnetd-certutil --restore"));
     Ok(())
 }
@@ -78,12 +81,6 @@ pub(crate) fn restore(env: &mut Env<'_>, site: &ArbiterSite, file: &Path) -> Res
         }
     }
     Ok(())
-}
-
-fn warn_of_missing_settings(env: &mut Env<'_>, site: &ArbiterSite) {
-    for warning in host_files::left_out(site) {
-        env.print_error(warning);
-    }
 }
 
 fn warn_of_invalid_list(env: &mut Env<'_>, site: &ArbiterSite) {

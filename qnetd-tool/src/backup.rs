@@ -50,7 +50,7 @@ pub(crate) fn backup(context: &Context, site: &ArbiterSite, options: &BackupOpti
         }
         let action = format!("Write this arbiter's identity to {}", file.display());
         let written = if certificates.is_own_backup(file) {
-            certificates.check_usable()?;
+            certificates.check_replace_backup(file)?;
             change.confirm(&format!(
                 "This will overwrite the previous backup in {}.",
                 file.display()
@@ -67,9 +67,11 @@ pub(crate) fn backup(context: &Context, site: &ArbiterSite, options: &BackupOpti
             certificates.check_backup(file)?;
             change.step(&action, || certificates.backup(file))?
         };
-        if written.is_some() {
+        if let Some(left_out) = written {
             service::check_revocations(site, change);
-            warn_of_missing_settings(site, change);
+            for warning in &left_out {
+                change.note(warning);
+            }
             change.note(&secrecy_warning(file));
         }
         Ok(())
@@ -85,16 +87,12 @@ fn relocate(site: &ArbiterSite, change: &mut Change, file: &Path) -> Result<()> 
         file.display()
     );
     if let Some(moved) = change.step(&action, || ServerCertificates::of(site).relocate(file))? {
-        warn_of_missing_settings(site, change);
+        for warning in &moved.left_out {
+            change.note(warning);
+        }
         change.note(&moved.next_steps(file, "corosync-qnetd-tool restore"));
     }
     Ok(())
-}
-
-fn warn_of_missing_settings(site: &ArbiterSite, change: &mut Change) {
-    for warning in ServerCertificates::of(site).left_out() {
-        change.note(&warning);
-    }
 }
 
 pub(crate) fn restore(context: &Context, site: &ArbiterSite, options: &RestoreOptions) -> Exit {

@@ -78,6 +78,8 @@ const QUICK_TESTS: &[Need] = &[
     program("openssl", "openssl"),
     program("ps", "procps"),
     program("strace", "strace"),
+    program("mkfs.exfat", "exfatprogs"),
+    program("mount.exfat-fuse", "exfat-fuse"),
     program("nft", "nftables"),
     module("prometheus_client", "python3-prometheus-client"),
 ];

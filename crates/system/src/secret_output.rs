@@ -19,7 +19,8 @@ pub fn make_private() -> Result<(), Problem> {
     })
 }
 
-fn restrict(output: BorrowedFd<'_>) -> io::Result<()> {
+/// Makes a regular file accessible only to its owner. Fails if other users can still read it.
+pub fn restrict(output: BorrowedFd<'_>) -> io::Result<()> {
     let status = fstat(output)?;
     let mode = Mode::from_raw_mode(status.st_mode);
     let others = Mode::RWXG | Mode::RWXO;

@@ -1,9 +1,11 @@
-//! Tests the commands that print a private key or a token, with their output redirected to a file.
+//! Tests the commands that print a private key or a token, with their output redirected to a file,
+//! and backups on a file system that cannot keep them private.
 
 use crate::arbiter::Arbiter;
 use crate::host::{Host, OURS, RunResult, SERVER_DB};
 use std::fs;
 use std::os::unix::fs::{PermissionsExt as _, chown};
+use std::path::Path;
 use test_support::servers::ours;
 use test_support::skip;
 
@@ -91,4 +93,62 @@ fn public_file_gets_no_secret() {
         assert!(written.is_empty() || is_report, "{command}: {written}");
         assert_eq!(issued(), before, "{command}");
     }
+}
+
+/// The namespace for processes ends the file system's daemon with the script.
+#[test]
+fn backup_refuses_public_file_system() {
+    if skip::without(&["mkfs.exfat", "mount.exfat-fuse"]) {
+        return;
+    }
+    let Some(host) = Host::new() else {
+        return;
+    };
+    if !Path::new("/dev/fuse").exists() || !Path::new("/dev/loop-control").exists() {
+        return skip::because("this machine has no FUSE or no loop devices");
+    }
+    host.run_ok(OURS.server, &["-i"]);
+    let create = "cd /etc/corosync; mkdir stick; truncate -s 8M image; mkfs.exfat image";
+    host.run_ok("sh", &["-ec", create]);
+    let on_stick = |options: &str, command: &str| {
+        let script = format!(
+            "cd /etc/corosync; mount -t exfat-fuse -o loop,{options} image stick; \
+             trap 'umount stick' EXIT; {command}"
+        );
+        host.run(
+            "unshare",
+            &[
+                "--pid",
+                "--mount-proc",
+                "--kill-child",
+                "sh",
+                "-ec",
+                &script,
+            ],
+        )
+    };
+    let (tool, certutil) = (crate::host::tool(), OURS.server);
+    let private = on_stick("umask=077", &format!("{tool} backup stick/a.tar"));
+    assert_eq!(private.exit, Some(0), "{private:?}");
+    let contents = || on_stick("ro", "ls -A stick; cksum stick/*").out;
+    let before = contents();
+    assert!(before.starts_with("a.tar\n"), "{before}");
+    host.run_ok(certutil, &["--bundle", "-n", "c"]);
+    for command in [
+        format!("{tool} backup stick/a.tar --yes"),
+        format!("{tool} backup stick/a.tar --dry-run"),
+        format!("{tool} backup stick/b.tar"),
+        format!("{tool} backup stick/b.tar --move --yes"),
+        format!("{certutil} --backup stick/b.tar"),
+        format!("{certutil} --move stick/b.tar"),
+    ] {
+        let refused = on_stick("rw", &command);
+        assert_ne!(refused.exit, Some(0), "{command}");
+        assert!(
+            refused.err.contains("option umask=077"),
+            "{command}: {refused:?}"
+        );
+    }
+    assert_eq!(contents(), before);
+    assert!(host.path("qnetd/nssdb/cert9.db").exists());
 }

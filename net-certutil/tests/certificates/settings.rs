@@ -49,7 +49,9 @@ fn commands_follow_the_given_socket() {
     let mut daemon = Daemon::start(command, host.etc()).unwrap();
     let run = |args: &[&str]| host.tool_ok(&[&["-p", SOCKET], args].concat());
 
-    run(&["backup", FILE]);
+    let output = run(&["backup", FILE]);
+    let unsaved = format!("not include these options of the running daemon: -l {ip} -p {port} -S");
+    assert!(output.contains(&unsaved), "{output}");
     let list = format!("tar -xOf {FILE} settings.tar | tar -t");
     assert!(host.run_ok("sh", &["-c", &list]).contains("hooks/own\n"));
     run(&["certs", "revoke", "c", "--yes"]);
@@ -116,4 +118,28 @@ fn restore_escapes_control_characters() {
     assert!(output.contains(r"hooks.d/a\u{1b}[2J\nb"), "{output}");
     assert!(output.contains(r"a link to /\u{1b}c"), "{output}");
     assert!(!output.contains('\x1b'), "{output}");
+}
+
+/// The limit on the address space keeps the program from reading the large files.
+#[test]
+fn backup_skips_oversized_files() {
+    let script = "echo true >own; truncate -s 1G stray ../nssdb/stray.crt; truncate -s 64M almost";
+    let Some(original) = with_hooks(script) else {
+        return;
+    };
+    let script = format!(
+        "ulimit -v 500000; {0} backup {FILE}; {0} backup {FILE} --yes",
+        tool()
+    );
+    let output = original.run_ok("sh", &["-ec", &script]);
+    for warning in [
+        "hooks.d/stray: hooks and settings must not exceed 64 MiB in total",
+        "hooks.d/almost: hooks and settings must not exceed 64 MiB in total",
+        "nssdb/stray.crt: a certificate must not exceed 1 MiB",
+    ] {
+        assert_eq!(output.matches(warning).count(), 2, "{warning}: {output}");
+    }
+    let host = with_backup_of(&original);
+    host.run_ok(OURS.server, &["--restore", FILE]);
+    assert_eq!(host.run_ok("ls", &[HOOKS]), "own\n");
 }

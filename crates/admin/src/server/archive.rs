@@ -37,6 +37,11 @@ impl Backup {
         } else {
             Box::new(File::open(file).map_err(|error| CertError::file(file, error))?)
         };
+        Self::read_from(file, source)
+    }
+
+    /// Reads a backup from `source`, the content of `file`.
+    pub(super) fn read_from(file: &Path, source: impl Read + Send) -> Result<Self, Failure> {
         let files = read(file, &decompress(file, source)?)?;
         check_is_backup(&files)?;
         Ok(Self(files))

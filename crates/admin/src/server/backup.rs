@@ -13,7 +13,7 @@ use crate::server::last_backup::LastBackup;
 use crate::server::new_file::{NewFile, create};
 use crate::server::site::ArbiterSite;
 use crate::shared::failure::Failure;
-use crate::shared::files::{lock, names_in};
+use crate::shared::files::{MAX_SIZE, lock, names_in};
 use crate::shared::inventory::read_crls;
 use chrono::Utc;
 use libqdevice::base::shell_word;
@@ -22,6 +22,7 @@ use qdevice_pki::certs::{
     SERVER_NICKNAME, Side,
 };
 use qdevice_system::lock_file::{LockFile, lock_directory};
+use qdevice_system::problem::Problem;
 use qdevice_system::supervisor::Supervisor;
 use qdevice_system::{durable, ipc_client};
 use rustix::fs::FlockOperation;
@@ -34,21 +35,42 @@ use std::time::Duration;
 
 /// Fails if [`backup`] would.
 pub(super) fn check_backup(site: &ArbiterSite, file: &Path) -> Result<(), Failure> {
-    let dir = &site.database;
-    Database::existing_files(dir)?;
+    Database::existing_files(&site.database)?;
     check_target(file)?;
-    check_space(file, pack(&lock(dir)?, site)?.len())
+    check_replace(site, file)
+}
+
+/// Fails if [`replace_backup`] would.
+pub(super) fn check_replace(site: &ArbiterSite, file: &Path) -> Result<(), Failure> {
+    check_place(file, pack(&lock(&site.database)?, site)?.archive.len())
 }
 
 /// Writes the backup to a new file, or to `out` if that is `-`. The server can keep running.
-pub fn backup(site: &ArbiterSite, file: &Path, out: &mut dyn Write) -> Result<(), Failure> {
-    let dir = &site.database;
-    Database::existing_files(dir)?;
-    let record = LastBackup::of(dir);
-    let archive = pack(&lock(dir)?, site)?;
-    write_new(file, out, &archive)?;
+///
+/// Returns a warning for each file that the backup lacks.
+pub fn backup(
+    site: &ArbiterSite,
+    file: &Path,
+    out: &mut dyn Write,
+) -> Result<Vec<String>, Failure> {
+    Database::existing_files(&site.database)?;
+    save(site, |archive| write_new(file, out, archive))
+}
+
+/// Like [`backup`], but replaces an earlier backup atomically.
+pub(super) fn replace_backup(site: &ArbiterSite, file: &Path) -> Result<Vec<String>, Failure> {
+    save(site, |archive| replace_file(file, archive))
+}
+
+fn save(
+    site: &ArbiterSite,
+    write: impl FnOnce(&[u8]) -> Result<(), Failure>,
+) -> Result<Vec<String>, Failure> {
+    let record = LastBackup::of(&site.database);
+    let packed = pack(&lock(&site.database)?, site)?;
+    write(&packed.archive)?;
     record.store(site);
-    Ok(())
+    Ok(packed.left_out)
 }
 
 /// Whether a file is a backup of this server that has nothing more than the server.
@@ -58,7 +80,7 @@ pub(super) fn is_own_backup(dir: &Path, file: &Path) -> bool {
     if !file.symlink_metadata().is_ok_and(|found| found.is_file()) {
         return false;
     }
-    let (Ok(backup), Ok(own)) = (Backup::read(file), read_files(dir)) else {
+    let (Ok(backup), Ok((own, _))) = (Backup::read(file), read_files(dir)) else {
         return false;
     };
     let saved = backup.files();
@@ -101,16 +123,6 @@ fn revocations(files: &Files) -> BTreeSet<&[u8]> {
         .collect()
 }
 
-/// Replaces an earlier backup atomically.
-pub(super) fn replace_backup(site: &ArbiterSite, file: &Path) -> Result<(), Failure> {
-    let dir = &site.database;
-    let record = LastBackup::of(dir);
-    let written = NewFile::write(file, &pack(&lock(dir)?, site)?).and_then(NewFile::replace);
-    written.map_err(|error| CertError::file(file, error))?;
-    record.store(site);
-    Ok(())
-}
-
 /// Returns the warning that belongs to every backup.
 pub fn secrecy_warning(file: &Path) -> String {
     format!(
@@ -124,6 +136,8 @@ pub fn secrecy_warning(file: &Path) -> String {
 pub struct Moved {
     site: ArbiterSite,
     was_running: bool,
+    /// A warning for each file that the backup lacks.
+    pub left_out: Vec<String>,
 }
 
 impl Moved {
@@ -227,22 +241,25 @@ pub fn relocate(site: &ArbiterSite, file: &Path, out: &mut dyn Write) -> Result<
     check_outside(dir, file)?;
     let is_resumed = is_resumed(dir)?;
     let server = find_server(site)?;
-    let moved = Moved {
+    let was_running = server.is_some();
+    let moved = |packed: Packed| Moved {
         site: site.clone(),
-        was_running: server.is_some(),
+        was_running,
+        left_out: packed.left_out,
     };
     if is_resumed {
         // The earlier run may have been killed between two files.
         database_dir::take_out(dir, &disabled).map_err(failed)?;
         stop_server(server, site)?;
-        write_new(file, out, &pack(&lock(&disabled)?, site)?)?;
-        return Ok(moved);
+        let packed = pack(&lock(&disabled)?, site)?;
+        write_new(file, out, &packed.archive)?;
+        return Ok(moved(packed));
     }
     let locked = lock(dir)?;
     // With a damaged database, the server would not start again, neither here nor there.
-    let archive = pack(&locked, site)?;
-    check_space(file, archive.len())?;
-    if !moved.was_running {
+    let packed = pack(&locked, site)?;
+    check_place(file, packed.archive.len())?;
+    if !was_running {
         // A server that this program cannot reach may run nevertheless.
         Stopped::check(site)?;
     }
@@ -257,8 +274,8 @@ pub fn relocate(site: &ArbiterSite, file: &Path, out: &mut dyn Write) -> Result<
         database_dir::put_in(&disabled, dir).map_err(failed)?;
     }
     let _stopped = stopped?;
-    let Err(failure) = write_new(file, out, &archive) else {
-        return Ok(moved);
+    let Err(failure) = write_new(file, out, &packed.archive) else {
+        return Ok(moved(packed));
     };
     let state = if file == Path::new("-") {
         // Another program may have read a complete output, so the database stays disabled.
@@ -274,32 +291,49 @@ pub fn relocate(site: &ArbiterSite, file: &Path, out: &mut dyn Write) -> Result<
     Err(Failure::failed(format!("{state}\n{cause}")).exiting_with(failure.exit()))
 }
 
+/// A backup in memory.
+struct Packed {
+    archive: Vec<u8>,
+    /// A warning for each file that it lacks.
+    left_out: Vec<String>,
+}
+
 /// Packs the files of a locked database directory into an archive. Fails if `--restore` would
 /// refuse it.
 ///
 /// After an interrupted move, that directory is not the database of `site`.
-fn pack(locked: &LockedDir, site: &ArbiterSite) -> Result<Vec<u8>, Failure> {
+fn pack(locked: &LockedDir, site: &ArbiterSite) -> Result<Packed, Failure> {
     locked.roll_back()?;
     let dir = locked.dir();
-    let mut files = read_files(dir)?;
+    let (mut files, mut left_out) = read_files(dir)?;
     check_usable(dir)?;
     // Other programs do not know our lock.
-    if read_files(dir)? != files {
+    if read_files(dir)?.0 != files {
         let dir = dir.to_owned();
         return Err(CertError::ChangedMeanwhile { dir }.into());
     }
     let failed = |error| CertError::file(dir, error);
-    if let Some(settings) = HostFiles::read(site).pack().map_err(failed)? {
-        files.insert(host_files::ARCHIVE.into(), settings);
+    let settings = HostFiles::read(site);
+    if let Some(inner) = settings.pack().map_err(failed)? {
+        files.insert(host_files::ARCHIVE.into(), inner);
     }
-    Ok(archive::write(&files).map_err(failed)?)
+    left_out.extend(settings.left_out);
+    let archive = archive::write(&files).map_err(failed)?;
+    Ok(Packed { archive, left_out })
 }
 
-/// Reads the files to back up.
-fn read_files(dir: &Path) -> Result<Files, CertError> {
-    let mut files = Files::new();
+/// Reads the files to back up. Also returns a warning for each one that is too large for a
+/// certificate.
+fn read_files(dir: &Path) -> Result<(Files, Vec<String>), CertError> {
+    let (mut files, mut left_out) = (Files::new(), Vec::new());
     for name in names(dir).map_err(|error| CertError::file(dir, error))? {
         let path = dir.join(&name);
+        let is_large = path.metadata().is_ok_and(|found| found.len() > MAX_SIZE);
+        if is_large && !FILES.contains(&name.as_str()) {
+            let reason = format!("a certificate must not exceed {} MiB", MAX_SIZE >> 20);
+            left_out.push(host_files::left_out_warning(&path, reason));
+            continue;
+        }
         let bytes = fs::read(&path).map_err(|error| CertError::file(path, error))?;
         files.insert(name.into(), bytes);
     }
@@ -309,7 +343,7 @@ fn read_files(dir: &Path) -> Result<Files, CertError> {
             path: dir.join(name),
             reason: "backups do not follow links; replace it with a regular file".to_owned(),
         }),
-        None => Ok(files),
+        None => Ok((files, left_out)),
     }
 }
 
@@ -423,14 +457,40 @@ fn write_new(file: &Path, out: &mut dyn Write, bytes: &[u8]) -> Result<(), Failu
         return Ok(written.map_err(failed)?);
     }
     check_target(file)?;
-    let written = NewFile::write(file, bytes).and_then(NewFile::publish);
-    Ok(written.map_err(failed)?)
+    Ok(write_verified(file, bytes)?.publish().map_err(failed)?)
 }
 
-/// Checks that this user can write a file of this size at the place of `file`.
-fn check_space(file: &Path, size: usize) -> Result<(), Failure> {
+fn replace_file(file: &Path, archive: &[u8]) -> Result<(), Failure> {
+    let replaced = write_verified(file, archive)?.replace();
+    Ok(replaced.map_err(|error| CertError::file(file, error))?)
+}
+
+/// Writes an archive beside `file`, and reads it back as a restore would.
+fn write_verified<'a>(file: &'a Path, archive: &[u8]) -> Result<NewFile<'a>, Failure> {
+    let mut new = NewFile::write(file, archive)?;
+    let mut verify = || -> Result<(), Failure> {
+        let written = new
+            .read_back()
+            .map_err(|error| CertError::file(file, error))?;
+        HostFiles::of(&Backup::read_from(file, written)?)?;
+        Ok(())
+    };
+    if let Err(failure) = verify() {
+        let cause = failure.lines(Side::Server).join("\n");
+        let reason = format!(
+            "The new backup could not be read back, so {} was not written: {}",
+            file.display(),
+            cause.lines().next().unwrap_or_default()
+        );
+        return Err(Problem::by_hand(reason, "check that disk, or choose another one").into());
+    }
+    Ok(new)
+}
+
+/// Checks that this user can write a private file of this size at the place of `file`.
+fn check_place(file: &Path, size: usize) -> Result<(), Failure> {
     if file != Path::new("-") {
-        NewFile::write(file, &vec![0; size]).map_err(|error| CertError::file(file, error))?;
+        NewFile::write(file, &vec![0; size])?;
     }
     Ok(())
 }
@@ -459,5 +519,31 @@ fn shown(file: &Path) -> String {
     match file.to_str() {
         Some("-") => "This output".to_owned(),
         _ => file.display().to_string(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn unreadable_backup_replaces_nothing() {
+        let dir = tempfile::tempdir().unwrap();
+        let file = dir.path().join("a.tar");
+        let archive = |name: &str| archive::write(&Files::from([(name.into(), vec![1; 999])]));
+        let good = archive("cert9.db").unwrap();
+        replace_file(&file, &good).unwrap();
+        let mut changed = good.clone();
+        changed[3 * 512] ^= 1;
+        for bad in [
+            &good[..2048],
+            &changed,
+            &archive(host_files::ARCHIVE).unwrap(),
+        ] {
+            let error = replace_file(&file, bad).unwrap_err().lines(Side::Server);
+            assert!(error[0].contains("could not be read back"), "{error:?}");
+            assert!(fs::read(&file).unwrap() == good);
+            assert_eq!(names_in(dir.path()).unwrap(), ["a.tar"]);
+        }
     }
 }

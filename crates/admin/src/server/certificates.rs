@@ -7,7 +7,7 @@ use crate::server::restore::{self, Restored};
 use crate::server::revocation::{self, Revocation, Revoked};
 use crate::server::site::ArbiterSite;
 use crate::server::tokens::{self, Issued, TokenRequest};
-use crate::server::{bundle, ca, check, host_files};
+use crate::server::{bundle, ca, check};
 use crate::shared::env::Env;
 use crate::shared::failure::Failure;
 use crate::shared::findings::Findings;
@@ -115,11 +115,6 @@ impl<'a> ServerCertificates<'a> {
         super::superseded::listing(self.site).map_err(error)
     }
 
-    /// Fails if a file that the server needs is missing or damaged.
-    pub fn check_usable(&self) -> Result<()> {
-        backup::check_usable(self.dir).map_err(error)
-    }
-
     /// Needs only the CA, because a renewal also replaces a lost certificate or key.
     pub fn check_renew(&self) -> Result<()> {
         Database::existing_files(self.dir).map_err(error)?;
@@ -175,14 +170,9 @@ impl<'a> ServerCertificates<'a> {
         backup::check_backup(self.site, file).map_err(error)
     }
 
-    /// Writes a backup to a new file.
-    pub fn backup(&self, file: &Path) -> Result<()> {
+    /// Writes a backup to a new file. Returns a warning for each file that it lacks.
+    pub fn backup(&self, file: &Path) -> Result<Vec<String>> {
         backup::backup(self.site, file, &mut io::sink()).map_err(error)
-    }
-
-    /// Returns a warning for each file with settings that a backup lacks.
-    pub fn left_out(&self) -> Vec<String> {
-        host_files::left_out(self.site)
     }
 
     /// Whether a file is an earlier backup of this server.
@@ -190,8 +180,12 @@ impl<'a> ServerCertificates<'a> {
         backup::is_own_backup(self.dir, file)
     }
 
-    /// Writes a backup in place of [an earlier one](Self::is_own_backup).
-    pub fn replace_backup(&self, file: &Path) -> Result<()> {
+    pub fn check_replace_backup(&self, file: &Path) -> Result<()> {
+        backup::check_replace(self.site, file).map_err(error)
+    }
+
+    /// Like [`backup`](Self::backup), but in place of [an earlier one](Self::is_own_backup).
+    pub fn replace_backup(&self, file: &Path) -> Result<Vec<String>> {
         backup::replace_backup(self.site, file).map_err(error)
     }
 

@@ -11,13 +11,16 @@ use crate::server::saved_file::{self, SavedFile, SavedFiles};
 use crate::server::settings_plan::{HOOKS, MAIL, MAIL_FILE, OPTIONS, REGISTRY};
 use crate::server::site::ArbiterSite;
 use crate::shared::files::open_unlinked;
+use libqdevice::base::escape_controls;
 use libqdevice::server::StoredRegistry;
 use qdevice_pki::certs::CertError;
 use qdevice_system::daemon_options::qnetd::NAME;
 use qdevice_system::daemon_options::{DaemonOptions, options_file};
 use qdevice_system::notify::hooks::is_trusted;
 use qdevice_system::os_error::Plain;
+use qdevice_system::supervisor::Supervisor;
 use rustix::fs::OFlags;
+use std::fmt::Display;
 use std::fs::{self, File, Metadata};
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::MetadataExt as _;
@@ -26,16 +29,16 @@ use std::path::{Path, PathBuf};
 /// Name of the inner archive.
 pub(super) const ARCHIVE: &str = "settings.tar";
 
+/// Limit for the size of all files. A backup and a restore keep several copies of them in memory.
+const MAX_MIB: u64 = 64;
+
 #[derive(Default)]
 pub(super) struct HostFiles {
     files: SavedFiles,
-    /// Sentences about files that could not be read.
-    left_out: Vec<String>,
-}
-
-/// Returns a warning for each file that a backup lacks.
-pub fn left_out(site: &ArbiterSite) -> Vec<String> {
-    HostFiles::read(site).left_out
+    /// Size of the files that have been read, in bytes.
+    size: u64,
+    /// Warnings about settings that are not in `files`.
+    pub(super) left_out: Vec<String>,
 }
 
 impl HostFiles {
@@ -48,11 +51,18 @@ impl HostFiles {
         }
         let (_, group) = owner_of(dir).ids();
         let options = options_in_effect();
-        found.add(OPTIONS, &options, read_through_link(&options, group));
+        found.add(OPTIONS, &options, found.read_through_link(&options, group));
+        if let (Some(unsaved), Supervisor::Systemd) = (site.options.unsaved(), site.supervisor) {
+            let what = format!("these options of the running daemon: {unsaved}");
+            let fix = format!("To save them, add them to {}", options.display());
+            found.left_out.push(format!(
+                "Warning: the backup does not include {what}. {fix}"
+            ));
+        }
         let mail = Path::new(MAIL_FILE);
-        found.add(MAIL, mail, read_through_link(mail, group));
+        found.add(MAIL, mail, found.read_through_link(mail, group));
         if let Some(path) = site.options.registry_file() {
-            found.add(REGISTRY, &path, read_registry(&path, group));
+            found.add(REGISTRY, &path, found.read_registry(&path, group));
         }
         let hooks = site.options.hooks();
         let added = found.add_hooks(hooks, group);
@@ -62,13 +72,15 @@ impl HostFiles {
 
     fn add_hooks(&mut self, path: &Path, group: u32) -> io::Result<()> {
         if path.metadata()?.is_file() {
-            self.add(HOOKS, path, read_hook(path, group));
+            self.add(HOOKS, path, self.read_hook(path, group));
             return Ok(());
         }
         let dir = open_trusted(path)?;
-        for entry in fs::read_dir(path_in_proc(&dir))? {
-            let entry = entry?;
-            let (name, hook) = (entry.file_name(), read_hook(&entry.path(), group));
+        let mut entries = fs::read_dir(path_in_proc(&dir))?.collect::<io::Result<Vec<_>>>()?;
+        // A large stray file must not take the room of the hooks.
+        entries.sort_by_cached_key(|entry| entry.metadata().map(|found| found.len()).ok());
+        for entry in entries {
+            let (name, hook) = (entry.file_name(), self.read_hook(&entry.path(), group));
             self.add(Path::new(HOOKS).join(&name), &path.join(name), hook);
         }
         Ok(())
@@ -76,6 +88,7 @@ impl HostFiles {
 
     fn add(&mut self, name: impl Into<PathBuf>, path: &Path, file: io::Result<SavedFile>) {
         if let Some(file) = self.note(path, file) {
+            self.size += file.bytes().len() as u64;
             self.files.insert(name.into(), file);
         }
     }
@@ -83,14 +96,44 @@ impl HostFiles {
     /// Turns an error into a warning, because the keys must be saved in any case.
     fn note<T>(&mut self, path: &Path, result: io::Result<T>) -> Option<T> {
         match &result {
-            Err(error) if error.kind() != ErrorKind::NotFound => self.left_out.push(format!(
-                "Warning: the backup does not include {}: {}",
-                path.display(),
-                Plain(error)
-            )),
+            Err(error) if error.kind() == ErrorKind::FileTooLarge => {
+                let reason = format!("hooks and settings must not exceed {MAX_MIB} MiB in total");
+                self.left_out.push(left_out_warning(path, reason));
+            }
+            Err(error) if error.kind() != ErrorKind::NotFound => {
+                self.left_out.push(left_out_warning(path, Plain(error)));
+            }
             Ok(_) | Err(_) => {}
         }
         result.ok()
+    }
+
+    /// Reads a file in a directory that only root can change.
+    fn read_through_link(&self, path: &Path, group: u32) -> io::Result<SavedFile> {
+        Ok(SavedFile::read(&fs::canonicalize(path)?, group, self.room())?.0)
+    }
+
+    /// Reads the registry. The daemon's user could have put anything else in its place.
+    fn read_registry(&self, path: &Path, group: u32) -> io::Result<SavedFile> {
+        let (mut file, _) = SavedFile::read(path, group, self.room())?;
+        let registry = StoredRegistry::from_text(file.bytes()).map_err(io::Error::other)?;
+        if let SavedFile::Regular { bytes, .. } = &mut file {
+            *bytes = serde_json::to_vec(&registry.for_backup())?;
+        }
+        Ok(file)
+    }
+
+    /// Reads a hook. A restore gives it to root, so it must not be one that the daemon would
+    /// refuse.
+    fn read_hook(&self, path: &Path, group: u32) -> io::Result<SavedFile> {
+        let (file, found) = SavedFile::read(path, group, self.room())?;
+        check_trusted(&found)?;
+        Ok(file)
+    }
+
+    /// Returns the number of bytes that further files may have.
+    const fn room(&self) -> u64 {
+        (MAX_MIB << 20).saturating_sub(self.size)
     }
 
     pub(super) const fn files(&self) -> &SavedFiles {
@@ -110,7 +153,7 @@ impl HostFiles {
         let files = saved_file::unpack(archive.map_or(&[], Vec::as_slice));
         Ok(Self {
             files: files.map_err(|error| CertError::file(ARCHIVE, error))?,
-            left_out: Vec::new(),
+            ..Self::default()
         })
     }
 }
@@ -126,26 +169,13 @@ pub(super) fn options_in_effect() -> PathBuf {
     options_file(NAME).into()
 }
 
-/// Reads a file in a directory that only root can change.
-fn read_through_link(path: &Path, group: u32) -> io::Result<SavedFile> {
-    Ok(SavedFile::read(&fs::canonicalize(path)?, group)?.0)
-}
-
-/// Reads the registry. The daemon's user could have put anything else in its place.
-fn read_registry(path: &Path, group: u32) -> io::Result<SavedFile> {
-    let (mut file, _) = SavedFile::read(path, group)?;
-    let registry = StoredRegistry::from_text(file.bytes()).map_err(io::Error::other)?;
-    if let SavedFile::Regular { bytes, .. } = &mut file {
-        *bytes = serde_json::to_vec(&registry.for_backup())?;
-    }
-    Ok(file)
-}
-
-/// Reads a hook. A restore gives it to root, so it must not be one that the daemon would refuse.
-fn read_hook(path: &Path, group: u32) -> io::Result<SavedFile> {
-    let (file, found) = SavedFile::read(path, group)?;
-    check_trusted(&found)?;
-    Ok(file)
+/// Returns the warning about a file that a backup lacks.
+pub(super) fn left_out_warning(path: &Path, reason: impl Display) -> String {
+    let text = format!(
+        "Warning: the backup does not include {}: {reason}",
+        path.display()
+    );
+    escape_controls(text.into()).into_owned()
 }
 
 pub(super) fn open_trusted(dir: &Path) -> io::Result<File> {

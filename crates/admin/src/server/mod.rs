@@ -8,7 +8,7 @@ pub mod ca;
 pub(crate) mod certificates;
 pub(crate) mod check;
 mod database_dir;
-pub mod host_files;
+mod host_files;
 mod joined;
 mod last_backup;
 pub(crate) mod merge;

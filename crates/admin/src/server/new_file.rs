@@ -1,13 +1,15 @@
 //! Writes a file that has no name until it is complete, so that a killed program leaves nothing.
 
+use crate::shared::failure::Failure;
 use crate::shared::files::{beside, names_in};
 use libqdevice::base::hex;
-use qdevice_pki::certs::random;
-use qdevice_system::durable;
-use rustix::fs::{AtFlags, CWD, Mode, OFlags, linkat};
+use qdevice_pki::certs::{CertError, random};
+use qdevice_system::problem::Problem;
+use qdevice_system::{durable, secret_output};
+use rustix::fs::{Advice, AtFlags, CWD, Mode, OFlags, fadvise, linkat};
 use std::fs::{self, File, OpenOptions};
-use std::io::{self, Write as _};
-use std::os::fd::AsRawFd as _;
+use std::io::{self, Seek as _, Write as _};
+use std::os::fd::{AsFd as _, AsRawFd as _};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
@@ -21,7 +23,26 @@ pub(super) struct NewFile<'a> {
 }
 
 impl<'a> NewFile<'a> {
-    pub(super) fn write(path: &'a Path, bytes: &[u8]) -> io::Result<Self> {
+    /// Writes the file, unless other users could read it.
+    pub(super) fn write(path: &'a Path, bytes: &[u8]) -> Result<Self, Failure> {
+        let failed = |error| CertError::file(path, error);
+        let mut new = Self::create(path).map_err(failed)?;
+        secret_output::restrict(new.file.as_fd()).map_err(|error| {
+            let reason = format!(
+                "Cannot make {} private: {error}. No key was written, because other users could \
+                 read it",
+                path.display()
+            );
+            let fix = "choose another file system, or mount this one with the option umask=077 \
+                       (FAT, exFAT, NTFS) or file_mode=0600 (SMB)";
+            Problem::by_hand(reason, fix)
+        })?;
+        let written = new.file.write_all(bytes).and_then(|()| new.file.sync_all());
+        written.map_err(failed)?;
+        Ok(new)
+    }
+
+    fn create(path: &'a Path) -> io::Result<Self> {
         remove_leftovers(path);
         let (file, temporary) = if let Some(file) = unnamed_beside(path) {
             (file, None)
@@ -29,14 +50,18 @@ impl<'a> NewFile<'a> {
             let temporary = temporary_name(path)?;
             (create(&temporary, b"")?, Some(temporary))
         };
-        let mut new = Self {
+        Ok(Self {
             path,
             file,
             temporary,
-        };
-        new.file.write_all(bytes)?;
-        new.file.sync_all()?;
-        Ok(new)
+        })
+    }
+
+    /// Returns a reader that gets the contents from the disk, and not from the kernel's cache.
+    pub(super) fn read_back(&mut self) -> io::Result<&File> {
+        fadvise(&self.file, 0, None, Advice::DontNeed)?;
+        self.file.rewind()?;
+        Ok(&self.file)
     }
 
     /// Gives the file its name, which must be free. After a failure, the file does not exist.
@@ -90,6 +115,7 @@ impl Drop for NewFile<'_> {
 pub(super) fn create(path: &Path, bytes: &[u8]) -> io::Result<File> {
     let mut options = OpenOptions::new();
     let mut file = options
+        .read(true)
         .write(true)
         .create_new(true)
         .mode(0o600)
@@ -100,7 +126,7 @@ pub(super) fn create(path: &Path, bytes: &[u8]) -> io::Result<File> {
 
 /// Creates a file without a name. `None` if that fails, or if it could not get a name later.
 fn unnamed_beside(path: &Path) -> Option<File> {
-    let flags = OFlags::TMPFILE | OFlags::WRONLY | OFlags::CLOEXEC;
+    let flags = OFlags::TMPFILE | OFlags::RDWR | OFlags::CLOEXEC;
     let path = std::path::absolute(path).ok()?;
     let file = File::from(rustix::fs::open(path.parent()?, flags, Mode::RUSR | Mode::WUSR).ok()?);
     path_in_proc(&file).exists().then_some(file)

@@ -36,6 +36,12 @@ impl ArbiterOptions {
         (!given.is_empty()).then(|| Self::of(given))
     }
 
+    /// Lists the options that the unit's files lack, as after a start by hand. `None` if there are
+    /// none.
+    pub(super) fn unsaved(&self) -> Option<String> {
+        self.given.missing_in_files(NAME)
+    }
+
     pub fn database(&self) -> &Path {
         self.settings.nss_db_dir.as_ref()
     }

@@ -9,7 +9,7 @@ use qdevice_system::stored_file::with_suffix;
 use rustix::fs::OFlags;
 use std::collections::BTreeMap;
 use std::fs::{self, Metadata};
-use std::io::{self, Read as _};
+use std::io::{self, ErrorKind, Read as _};
 use std::os::unix::fs::{MetadataExt as _, symlink};
 use std::path::{Path, PathBuf};
 use tar::{EntryType, Header};
@@ -68,19 +68,23 @@ fn group_id(name: &str) -> Option<u32> {
 const MAX_GROUP_NAME: usize = 32;
 
 impl SavedFile {
-    /// Reads a file or link, without following the link.
-    pub(super) fn read(path: &Path, daemon_group: u32) -> io::Result<(Self, Metadata)> {
+    /// Reads a file or link, without following the link. Fails for a file that is larger than
+    /// `room` bytes.
+    pub(super) fn read(path: &Path, daemon_group: u32, room: u64) -> io::Result<(Self, Metadata)> {
         let found = path.symlink_metadata()?;
         if found.is_symlink() {
             return Ok((Self::Link(fs::read_link(path)?), found));
         }
-        let mut file = open_unlinked(path, OFlags::NONBLOCK)?;
+        let file = open_unlinked(path, OFlags::NONBLOCK)?;
         let found = file.metadata()?;
         if !found.is_file() {
             return Err(io::Error::other("it is not a regular file"));
         }
+        if found.len() > room {
+            return Err(ErrorKind::FileTooLarge.into());
+        }
         let mut bytes = Vec::new();
-        file.read_to_end(&mut bytes)?;
+        file.take(found.len()).read_to_end(&mut bytes)?;
         let saved = Self::Regular {
             bytes,
             mode: found.mode() & 0o777,
@@ -91,7 +95,8 @@ impl SavedFile {
 
     /// Whether the same file is at `path`.
     pub(super) fn is_at(&self, path: &Path, daemon_group: u32) -> bool {
-        Self::read(path, daemon_group).is_ok_and(|(present, _)| present == *self)
+        let size = self.bytes().len() as u64;
+        Self::read(path, daemon_group, size).is_ok_and(|(present, _)| present == *self)
     }
 
     /// Returns the group of the file, if this machine lacks it. [`write`](Self::write) then gives

@@ -13,7 +13,7 @@ use std::time::Duration;
 const LOCK_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Maximum size of a file that is read. Certificates, requests and bundles are much smaller.
-const MAX_SIZE: u64 = 1024 * 1024;
+pub(crate) const MAX_SIZE: u64 = 1024 * 1024;
 
 /// Checks that the file of option `-c` exists.
 pub(crate) fn must_exist(file: &Path) -> Result<(), Failure> {

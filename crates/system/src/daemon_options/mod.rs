@@ -64,6 +64,14 @@ impl DaemonOptions {
         Self::in_files(name).missing_in(&Self::of(daemon, name))
     }
 
+    /// Lists the options that the files of the unit lack, apart from the unit's own `-f`. `None` if
+    /// there are none.
+    pub fn missing_in_files(&self, name: &'static str) -> Option<String> {
+        let mut of_unit = Self::of_words(&["-f".into()]);
+        of_unit.0.extend(Self::in_files(name).0);
+        self.missing_in(&of_unit)
+    }
+
     /// Returns the options in the files that the unit reads.
     fn in_files(name: &'static str) -> Self {
         Self::of_words(OptionFiles::read(Path::new("/etc"), name).used())
