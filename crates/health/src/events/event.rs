@@ -165,6 +165,14 @@ pub enum EventKind {
     CertificateSigned,
     /// A program on the arbiter host has revoked a certificate, which the text describes.
     CertificateRevoked,
+    /// An administrator has created a token, whose limits the text describes.
+    TokenCreated,
+    /// An administrator has told the arbiter to forget a cluster.
+    ClusterForgotten,
+    /// An administrator has made a backup. The text says where it went.
+    BackupCreated,
+    /// An administrator has restored a backup, which the text describes.
+    BackupRestored,
 }
 
 impl From<EventKind> for Event {

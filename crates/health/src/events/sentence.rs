@@ -141,6 +141,10 @@ impl fmt::Display for Event {
             ),
             EventKind::CertificateSigned => write!(f, "Signed {text}"),
             EventKind::CertificateRevoked => write!(f, "Revoked {text}"),
+            EventKind::TokenCreated => write!(f, "Created a token for cluster {cluster}, {text}"),
+            EventKind::ClusterForgotten => write!(f, "Forgot cluster {cluster} on request"),
+            EventKind::BackupCreated => write!(f, "Wrote a backup to {text}"),
+            EventKind::BackupRestored => write!(f, "Restored {text}"),
             EventKind::HookTest => f.write_str("An administrator is testing the hooks"),
         }
     }

@@ -108,6 +108,10 @@ pub fn signal(record: &Record) -> Option<(&'static str, Structure<'static>)> {
         | EventKind::TakeOverRequested
         | EventKind::CertificateSigned
         | EventKind::CertificateRevoked
+        | EventKind::TokenCreated
+        | EventKind::ClusterForgotten
+        | EventKind::BackupCreated
+        | EventKind::BackupRestored
         | EventKind::HookTest => return None,
     };
     let last = [record.sequence.into(), Value::Dict(details.into())];
