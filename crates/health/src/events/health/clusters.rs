@@ -55,6 +55,44 @@ struct KnownCluster {
     since_start: bool,
 }
 
+impl Default for KnownClusters {
+    fn default() -> Self {
+        Self {
+            version: VERSION,
+            healthy: Vec::new(),
+            others: Vec::new(),
+        }
+    }
+}
+
+impl KnownClusters {
+    /// Returns each cluster, and whether it had connected nodes.
+    pub fn names(&self) -> BTreeMap<ClusterName, bool> {
+        let healthy = self.healthy.iter().map(|name| (name.as_str().into(), true));
+        let others = self.others.iter().map(|cluster| {
+            let name = ClusterName::of_text(&cluster.name, cluster.name_hex.as_deref());
+            (name, cluster.lost_since_ms.is_none())
+        });
+        healthy.chain(others).collect()
+    }
+
+    /// Adds clusters that the next process reports as lost unless they connect.
+    pub fn expect(&mut self, names: &BTreeSet<ClusterName>) {
+        let known = self.names();
+        let is_new = |name: &&ClusterName| is_storable(name) && !known.contains_key(name);
+        for (name, name_hex) in names.iter().filter(is_new).map(ClusterName::to_text) {
+            self.others.push(KnownCluster {
+                name,
+                name_hex,
+                open: None,
+                lost_since_ms: None,
+                shut_down: false,
+                since_start: false,
+            });
+        }
+    }
+}
+
 /// The server has no memory of this cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct UnknownCluster;
