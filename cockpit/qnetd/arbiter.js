@@ -20,6 +20,7 @@ let manager;
 /**
  * Report of the command `status`. It has no verdicts without administrative access.
  * @type {{sentences?: string[], clusters?: {name: string, sentence: string}[],
+ *   lost_clusters?: {name: string, state: string}[],
  *   findings?: {code: string, text: string, remedy: string}[]}}
  */
 let status = {};
@@ -73,7 +74,7 @@ const update = batched(() => {
             .map(cluster => read(cluster, members.get(cluster.Name) ?? [], manager?.Tls !== "off"));
     /** @type {string[]} */
     const lostNames = manager?.LostClusters ?? [];
-    fleet = [...connected, ...lostNames.filter(name => !members.has(name)).map(lost)]
+    fleet = [...connected, ...lostNames.filter(name => !members.has(name)).map(name => lost(name, status.lost_clusters))]
             .sort((a, b) => a.rank - b.rank || order.compare(a.name, b.name));
     hasHadClusters ||= fleet.length > 0;
     const size = `${count(fleet.length, "cluster")}, ${count(nodes.size, "node")}`;

@@ -63,12 +63,15 @@ export function read(cluster, nodes, tls) {
 /**
  * Returns a cluster that has no connected node, and therefore no object.
  * @param {string} name
+ * @param {{name: string, state: string}[]} [missed] `lost_clusters` of `status --json`, which needs administrative access
  * @returns {Cluster}
  */
-export function lost(name) {
+export function lost(name, missed = []) {
+    const state = missed.find(cluster => cluster.name === name)?.state ?? "no node connected";
+    const rank = ["shut-down", "revoked"].includes(state) ? 3 : 0;
     const why = "No node of this cluster is connected to this arbiter.";
     const empty = { partitions: [], nodes: [], names: {}, plain: false };
-    return { name, why, rank: 0, state: "lost", ...empty };
+    return { name, why, rank, state: state.replace("-", " "), ...empty };
 }
 
 /**

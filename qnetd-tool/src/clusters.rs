@@ -2,19 +2,17 @@
 
 use crate::service;
 use anyhow::Result;
-use libqdevice::base::{ClusterName, NodeId, NodeName};
-use libqdevice::report::{ClusterList, ClusterReport, Heading, Moment, RefusedCopy, ServerReport};
-use qdevice_admin::ArbiterSite;
+use libqdevice::base::{NodeId, NodeName};
+use libqdevice::report::{ClusterReport, Heading, Moment, RefusedCopy};
+use qdevice_admin::{ArbiterSite, ClusterState, known_clusters};
 use qdevice_cli::cli::Context;
 use qdevice_cli::screen::Screen;
 use qdevice_cli::table::table;
 use qdevice_cli::tool::{Exit, print, print_json};
 use qdevice_cli::words;
-use qdevice_system::ipc::QnetdJson;
 use qdevice_system::{Format, clock};
 use serde::Serialize;
-use std::collections::{BTreeMap, BTreeSet};
-use std::mem::take;
+use std::collections::BTreeMap;
 
 /// Output of `corosync-qnetd-tool clusters --json`.
 #[derive(Debug, Serialize)]
@@ -40,23 +38,6 @@ struct KnownCluster {
     refused_copy: Option<RefusedCopy>,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-#[serde(rename_all = "kebab-case")]
-enum ClusterState {
-    Connected,
-    /// The last node has stopped cleanly.
-    ShutDown,
-    /// The last node has left in another way, and the arbiter reports that as a problem.
-    Lost,
-    /// The cluster has used this arbiter, but no node is connected.
-    NotConnected,
-    /// The cluster has a certificate, but the arbiter has no record of a connection.
-    Enrolled,
-    /// All certificates of the cluster are revoked. `forget` removes it from this list.
-    Revoked,
-}
-
 #[derive(Debug, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 struct KnownNode {
@@ -79,61 +60,19 @@ pub(crate) fn run(context: &Context, site: &ArbiterSite) -> Exit {
 }
 
 impl Report {
-    /// Combines the sources. Each knows more about a cluster than those before it.
     fn of(site: &ArbiterSite) -> Result<Self> {
-        let heading = clock::heading("qnetd-clusters");
-        let (lost, connected) = if site.is_running() {
-            let status: ServerReport = site.daemon().ask(&QnetdJson::Status)?;
-            let list: ClusterList = site.daemon().ask(&QnetdJson::List(None))?;
-            (status.lost_clusters, list.clusters)
-        } else {
-            (Vec::new(), Vec::new())
-        };
-        let mut last_seen = last_seen(site);
-        let mut states = BTreeMap::new();
-        for name in site.registered_clusters() {
-            states.insert(name.to_string(), ClusterState::NotConnected);
-        }
-        for cluster in lost {
-            let name = cluster.cluster_name().to_string();
-            if !cluster.since_start {
-                last_seen.entry(name.clone()).or_insert(cluster.since_ms);
-            }
-            let state = if cluster.shut_down {
-                ClusterState::ShutDown
-            } else {
-                ClusterState::Lost
-            };
-            states.insert(name, state);
-        }
-        for (name, is_valid) in service::certificates(site)?.clusters()? {
-            let name = ClusterName::new(name).to_string();
-            if !is_valid {
-                let known = states.entry(name);
-                known.and_modify(|state| *state = ClusterState::Revoked);
-            } else if last_seen.contains_key(&name) {
-                states.entry(name).or_insert(ClusterState::NotConnected);
-            } else {
-                states.entry(name).or_insert(ClusterState::Enrolled);
-            }
-        }
-        let mut reports = BTreeMap::new();
-        for cluster in connected {
-            let name = cluster.cluster_name().to_string();
-            states.insert(name.clone(), ClusterState::Connected);
-            last_seen.insert(name.clone(), heading.at_ms);
-            reports.insert(name, cluster);
-        }
-        let clusters = states.into_iter().map(|(name, state)| KnownCluster {
-            state,
-            last_seen_ms: last_seen.remove(&name),
-            nodes: reports.get(&name).map(nodes_of).unwrap_or_default(),
-            refused_copy: reports.remove(&name).and_then(|it| it.refused_copy),
+        service::certificates(site)?;
+        let known = known_clusters(site)?.into_iter();
+        let clusters = known.map(|(name, cluster)| KnownCluster {
             name,
+            state: cluster.state,
+            last_seen_ms: cluster.last_seen,
+            nodes: cluster.report.iter().flat_map(nodes_of).collect(),
+            refused_copy: cluster.report.and_then(|it| it.refused_copy),
         });
         Ok(Self {
             clusters: clusters.collect(),
-            heading,
+            heading: clock::heading("qnetd-clusters"),
         })
     }
 
@@ -147,39 +86,6 @@ impl Report {
         let rows = self.clusters.iter().map(KnownCluster::row).collect();
         screen.paint(&table(screen.width, &header, rows))
     }
-}
-
-/// Returns when the history last shows each cluster as connected.
-fn last_seen(site: &ArbiterSite) -> BTreeMap<String, Moment> {
-    let mut last_seen = BTreeMap::new();
-    let mut connected = BTreeSet::new();
-    let mut last_at = Moment::default();
-    let Some(file) = site.history() else {
-        return last_seen;
-    };
-    // The command `history` reports any faults.
-    let _ = file.read(|head, _| {
-        match (head.event, &head.cluster) {
-            ("node-connected", Some(cluster)) => {
-                connected.insert(cluster.to_string());
-            }
-            ("cluster-gone", Some(cluster)) => {
-                connected.remove(&**cluster);
-                last_seen.insert(cluster.to_string(), head.at_ms);
-            }
-            // The previous process had these clusters at least until its last event.
-            ("daemon-started", _) => {
-                last_seen.extend(take(&mut connected).into_iter().map(|it| (it, last_at)));
-            }
-            _ => {}
-        }
-        // The tools write these two, also while the daemon is down.
-        if !["certificate-signed", "certificate-revoked"].contains(&head.event) {
-            last_at = head.at_ms;
-        }
-    });
-    last_seen.extend(connected.into_iter().map(|it| (it, last_at)));
-    last_seen
 }
 
 fn nodes_of(cluster: &ClusterReport) -> Vec<KnownNode> {
@@ -201,14 +107,9 @@ fn nodes_of(cluster: &ClusterReport) -> Vec<KnownNode> {
 
 impl KnownCluster {
     fn row(&self) -> Vec<String> {
-        let state = match self.state {
-            ClusterState::Connected if self.refused_copy.is_some() => "connected, COPY REFUSED",
-            ClusterState::Connected => "connected",
-            ClusterState::ShutDown => "shut down",
-            ClusterState::Lost => "lost",
-            ClusterState::NotConnected => "not connected",
-            ClusterState::Enrolled => "enrolled",
-            ClusterState::Revoked => "revoked",
+        let state = match self.refused_copy {
+            Some(_) => "connected, COPY REFUSED",
+            None => self.state.label(),
         };
         let last_seen = match (self.state, self.last_seen_ms) {
             (ClusterState::Connected, _) => "now".to_owned(),

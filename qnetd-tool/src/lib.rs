@@ -81,7 +81,7 @@ fn execute(command: Command, context: &Context) -> Result<Exit, Failed> {
             take_over::run(context, &reports::name_of(cluster), options)
         }
         Command::Forget { cluster, options } => {
-            forget::run(context, &reports::name_of(cluster), options)
+            forget::run(context, &site(), &reports::name_of(cluster), options)
         }
         Command::Shutdown(options) => shutdown::run(context, options, WITHOUT_DAEMON),
         Command::Text(request) => context.tool.ask_for_text(context.daemon(), &request),

@@ -3,6 +3,7 @@
 use crate::doctor::Verdict;
 use libqdevice::base::Vote;
 use libqdevice::report::{ClusterList, ClusterReport, NodeReport, ServerReport};
+use qdevice_admin::ClusterState;
 use qdevice_cli::metrics::{NOT_AFTER, Page, Seconds, UP, VERSION};
 use qdevice_system::address::is_own_address;
 
@@ -132,7 +133,8 @@ fn alarms(page: &mut Page, status: &ServerReport) {
         "corosync_qnetd_cluster_shut_down",
         "A lost cluster whose last node stopped its daemon cleanly.",
     );
-    for cluster in status.lost_clusters.iter().filter(|one| one.shut_down) {
+    let is_shut_down = |one: &&_| ClusterState::of_loss(one) == ClusterState::ShutDown;
+    for cluster in status.lost_clusters.iter().filter(is_shut_down) {
         shut_down.add_named(&cluster.name, cluster.name_hex.as_deref(), &[], 1);
     }
     page.gauge(

@@ -4,6 +4,7 @@ use crate::alarms;
 use crate::doctor::{self, ClusterDiagnosis, DAEMON, Diagnosis};
 use libqdevice::base::{Algorithm, ClusterName, NodeId, Vote};
 use libqdevice::report::{ClusterReport, Code, Heading, LostCluster, NodeReport, Severity};
+use qdevice_admin::ClusterState;
 use qdevice_cli::cli::Context;
 use qdevice_cli::doctor::{describe, is_stopped, without_report};
 use qdevice_cli::screen::Screen;
@@ -87,7 +88,25 @@ pub(crate) struct Summary<'a> {
     findings: Vec<Finding>,
     /// The connected clusters, worst first.
     clusters: Vec<Cluster<'a>>,
-    lost_clusters: &'a [LostCluster],
+    /// The clusters that have used this arbiter in the last week, but have no connected node.
+    lost_clusters: Vec<MissedCluster<'a>>,
+}
+
+#[derive(Debug, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+struct MissedCluster<'a> {
+    #[serde(flatten)]
+    loss: &'a LostCluster,
+    /// The state as in `clusters --json`.
+    state: ClusterState,
+}
+
+impl<'a> MissedCluster<'a> {
+    fn of(loss: &'a LostCluster, diagnosis: &Diagnosis) -> Self {
+        let known = diagnosis.missed.get(&loss.cluster_name().to_string());
+        let state = known.map_or(ClusterState::of_loss(loss), |known| known.state);
+        Self { loss, state }
+    }
 }
 
 #[derive(Debug, Serialize)]
@@ -244,11 +263,14 @@ impl<'a> Summary<'a> {
             findings.sort_by_key(|finding| Reverse(finding.severity));
             findings
         };
+        let lost = server.into_iter().flat_map(|it| &it.lost_clusters);
         let mut summary = Self {
             heading,
             sentences: Vec::new(),
             listen: server.map(|it| &*it.listen),
-            lost_clusters: server.map_or(&[], |it| &it.lost_clusters),
+            lost_clusters: lost
+                .map(|loss| MissedCluster::of(loss, diagnosis))
+                .collect(),
             findings,
             clusters,
         };
@@ -312,20 +334,40 @@ impl<'a> Summary<'a> {
         of_copies.chain(self.quorum_lines()).collect()
     }
 
-    /// Returns a line about the lost clusters, and one about the connected ones.
+    /// Returns a line for each state of the missed clusters, and one about the connected ones.
     fn quorum_lines(&self) -> Vec<(Severity, String)> {
+        let mut lines = Vec::new();
+        if let Some((clusters, _)) = self.missed(ClusterState::Lost, "cluster") {
+            lines.push((
+                Severity::Error,
+                format!("This arbiter has LOST {clusters}."),
+            ));
+        }
+        for state in [ClusterState::ShutDown, ClusterState::Revoked] {
+            if let Some((clusters, verb)) = self.missed(state, "Cluster") {
+                let line = format!("{clusters} {verb} {}.", state.label());
+                lines.push((Severity::Warning, line));
+            }
+        }
         let worst = self.clusters.first();
-        let severity = worst.map_or(Severity::Ok, Cluster::severity);
-        let of_connected = (severity, self.verdict());
-        let lost = match self.lost_clusters {
-            [] => return vec![of_connected],
-            [only] => format!("cluster \"{}\"", only.name.escape_debug()),
-            several => format!("{} clusters", several.len()),
-        };
-        let of_lost = (Severity::Error, format!("This arbiter has LOST {lost}."));
-        match worst {
-            Some(_) => vec![of_lost, of_connected],
-            None => vec![of_lost],
+        if worst.is_some() || lines.is_empty() {
+            let severity = worst.map_or(Severity::Ok, Cluster::severity);
+            lines.push((severity, self.verdict()));
+        }
+        lines
+    }
+
+    /// Returns the phrase for the missed clusters in this state, and its verb. `noun` precedes a
+    /// single name. `None` if no cluster has that state.
+    fn missed(&self, state: ClusterState, noun: &str) -> Option<(String, &'static str)> {
+        let all = self.lost_clusters.iter();
+        match &all.filter(|one| one.state == state).collect::<Vec<_>>()[..] {
+            [] => None,
+            [only] => Some((
+                format!("{noun} \"{}\"", only.loss.name.escape_debug()),
+                "is",
+            )),
+            several => Some((format!("{} clusters", several.len()), "are")),
         }
     }
 
@@ -336,7 +378,7 @@ impl<'a> Summary<'a> {
                 .filter(|one| one.severity() == severity)
                 .count()
         };
-        let all = match self.lost_clusters {
+        let all = match self.lost_clusters[..] {
             [] => self.clusters.len().to_string(),
             _ => format!("{} connected", self.clusters.len()),
         };
@@ -393,6 +435,7 @@ mod tests {
     fn text(clusters: &[ClusterReport]) -> String {
         let diagnosis = Diagnosis {
             late: None,
+            missed: std::collections::BTreeMap::new(),
             server: Ok(fixture::server()),
             findings: Vec::new(),
             clusters: clusters

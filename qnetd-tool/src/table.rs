@@ -3,6 +3,7 @@
 use libqdevice::base::{Algorithm, NodeNames, Vote, VoteReason, is_unprintable};
 use libqdevice::report::{ClusterList, ClusterReport, Decision, History, NodeReport, ServerReport};
 use libqdevice::vote::Finding;
+use qdevice_admin::ClusterState;
 use qdevice_cli::table::{WIDE, certificates, pairs, result, table};
 use qdevice_cli::words;
 use qdevice_system::address;
@@ -32,7 +33,13 @@ pub(crate) fn arbiter(report: &ServerReport, width: u16) -> String {
         ("  not admitted yet", clients.not_admitted.to_string()),
     ];
     for cluster in &report.lost_clusters {
-        rows.push(("Lost cluster", printable(&cluster.name)));
+        let is_lost = ClusterState::of_loss(cluster) == ClusterState::Lost;
+        let title = if is_lost {
+            "Lost cluster"
+        } else {
+            "Shut down cluster"
+        };
+        rows.push((title, printable(&cluster.name)));
     }
     for (reason, number) in &report.auth_failures {
         rows.push(("Refused", format!("{number} ({reason})")));

@@ -2,6 +2,7 @@
 
 use crate::table;
 use libqdevice::report::{ClusterList, ServerReport};
+use qdevice_admin::ClusterState;
 use qdevice_system::address;
 
 /// Returns a summary line of the server and the table of its clusters.
@@ -11,12 +12,17 @@ pub(super) fn state(status: &ServerReport, list: &ClusterList, width: u16) -> St
         0 => String::new(),
         count => format!(", {count} without a certificate"),
     };
-    let and_lost = match status.lost_clusters.len() {
-        0 => String::new(),
-        count => format!(" and {count} LOST"),
+    let and_absent = |state, label| {
+        let all = status.lost_clusters.iter().map(ClusterState::of_loss);
+        match all.filter(|one| *one == state).count() {
+            0 => String::new(),
+            count => format!(" and {count} {label}"),
+        }
     };
+    let missed =
+        and_absent(ClusterState::Lost, "LOST") + &and_absent(ClusterState::ShutDown, "shut down");
     format!(
-        "{}  {} clusters{and_lost}, {} clients{unverified}\n\n{}",
+        "{}  {} clusters{missed}, {} clients{unverified}\n\n{}",
         address::shown(&status.listen),
         status.clusters,
         clients.connected,

@@ -16,6 +16,7 @@ pub use server::archive::Backup;
 pub use server::backup::{Moved, secrecy_warning};
 pub use server::certificates::ServerCertificates;
 pub use server::check::check_moved;
+pub use server::known_clusters::{ClusterState, KnownCluster, known_clusters, missed_clusters};
 pub use server::merge::Merged;
 pub use server::options::ArbiterOptions;
 pub use server::renewal::Renewed;

@@ -26,8 +26,8 @@ pub(crate) use verdict::Verdict;
 use crate::service::QNETD;
 use daemon::{check_daemon, check_tls};
 use libqdevice::base::TlsSupport;
-use libqdevice::report::{ClusterList, ClusterReport, Code, ServerReport, Severity};
-use qdevice_admin::{ArbiterSite, ServerCertificates, check_moved};
+use libqdevice::report::{ClusterList, ClusterReport, Code, LostCluster, ServerReport, Severity};
+use qdevice_admin::{ArbiterSite, KnownCluster, ServerCertificates, check_moved, missed_clusters};
 use qdevice_cli::doctor;
 use qdevice_cli::tool::Exit;
 use qdevice_health::checks::{Finding, worst};
@@ -39,6 +39,7 @@ use qdevice_system::deadline::{self, Question, ask};
 use qdevice_system::ipc::QnetdJson;
 use qdevice_system::{Format, program};
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
 use std::fs;
 use std::net::IpAddr;
 use std::os::unix::fs::MetadataExt as _;
@@ -59,6 +60,9 @@ pub(crate) struct Diagnosis {
     /// All findings that are not the problem of one cluster. Causes come before their effects.
     pub(crate) findings: Vec<Finding>,
     pub(crate) clusters: Vec<ClusterDiagnosis>,
+    /// The clusters that the daemon misses, for `status`. Empty if their certificates could not be
+    /// read in time.
+    pub(crate) missed: BTreeMap<String, KnownCluster>,
     /// Names the sources that did not answer in time.
     pub(crate) late: Option<Finding>,
 }
@@ -123,8 +127,13 @@ pub(crate) fn diagnose(socket: &Path, checks: Checks) -> Diagnosis {
         Some(moved) => vec![Finding::error(Code::NoDatabase, moved, by_hand(STAY_OFF))],
         None => findings,
     };
+    let missed = match (&server, checks) {
+        (Ok(server), Checks::OfStatus) => ask_missed(site, server.lost_clusters.clone()),
+        (Ok(_), Checks::All) | (Err(_), _) => BTreeMap::new(),
+    };
     Diagnosis {
         server,
+        missed,
         findings,
         late: doctor::check_late_sources(),
         clusters: reports
@@ -132,6 +141,15 @@ pub(crate) fn diagnose(socket: &Path, checks: Checks) -> Diagnosis {
             .map(|report| ClusterDiagnosis::of(report, is_own_address))
             .collect(),
     }
+}
+
+/// Other checks report a database that is slow or cannot be read.
+fn ask_missed(site: ArbiterSite, lost: Vec<LostCluster>) -> BTreeMap<String, KnownCluster> {
+    let question = || ask("the revocations", move || missed_clusters(&site, lost)).answer();
+    deadline::unlisted(question)
+        .ok()
+        .and_then(Result::ok)
+        .unwrap_or_default()
 }
 
 const STAY_OFF: &str = "leave this arbiter off. If the move failed and no other machine is using these keys, run \

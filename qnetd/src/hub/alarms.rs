@@ -116,7 +116,7 @@ impl Hub {
             Err(UnknownCluster) if was_registered => {}
             Err(UnknownCluster) => {
                 return Reply::error(&format!(
-                    "Cluster {cluster} is unknown. Run corosync-qnetd-tool status to list the lost clusters"
+                    "Cluster {cluster} is unknown. Run corosync-qnetd-tool clusters to list the names"
                 ));
             }
         }

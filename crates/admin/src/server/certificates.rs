@@ -75,15 +75,6 @@ impl<'a> ServerCertificates<'a> {
         tokens::is_enrolled(self.dir, cluster).map_err(error)
     }
 
-    /// Returns the clusters for which the server has signed certificates, and whether any of these
-    /// has not been revoked.
-    pub fn clusters(&self) -> Result<BTreeMap<String, bool>> {
-        if !self.site.has_database() {
-            return Ok(BTreeMap::new());
-        }
-        inventory::clusters(self.dir).map_err(error)
-    }
-
     /// Returns the certificates that belong to one node each, with its name.
     pub fn owners(&self) -> Result<BTreeMap<Fingerprint, String>> {
         let mut owners = inventory::owners(self.dir).map_err(error)?;

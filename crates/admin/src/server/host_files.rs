@@ -7,7 +7,7 @@
 use crate::server::archive::Backup;
 use crate::server::database_dir::owner_of;
 use crate::server::new_file::path_in_proc;
-use crate::server::saved_file::{self, SavedFile, SavedFiles};
+use crate::server::saved_file::{self, MAX_MIB, SavedFile, SavedFiles};
 use crate::server::settings_plan::{HOOKS, MAIL, MAIL_FILE, OPTIONS, REGISTRY};
 use crate::server::site::ArbiterSite;
 use crate::shared::files::open_unlinked;
@@ -28,9 +28,6 @@ use std::path::{Path, PathBuf};
 
 /// Name of the inner archive.
 pub(super) const ARCHIVE: &str = "settings.tar";
-
-/// Limit for the size of all files. A backup and a restore keep several copies of them in memory.
-const MAX_MIB: u64 = 64;
 
 #[derive(Default)]
 pub(super) struct HostFiles {

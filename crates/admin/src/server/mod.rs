@@ -10,6 +10,7 @@ pub(crate) mod check;
 mod database_dir;
 mod host_files;
 mod joined;
+pub(crate) mod known_clusters;
 mod last_backup;
 pub(crate) mod merge;
 mod new_file;

@@ -6,6 +6,7 @@ use crate::shared::failure::Failure;
 use libqdevice::server::{QnetdSettings, StoredRegistry};
 use qdevice_pki::certs::parse_host;
 use qdevice_system::address::is_own_address;
+use qdevice_system::background_file::HEALTH;
 use qdevice_system::daemon_options::DaemonOptions;
 use qdevice_system::daemon_options::qnetd::NAME;
 use qdevice_system::stored_file;
@@ -69,6 +70,10 @@ impl ArbiterOptions {
 
     pub(super) fn registry_file(&self) -> Option<PathBuf> {
         self.state_file(StoredRegistry::EXTENSION)
+    }
+
+    pub(super) fn health_file(&self) -> Option<PathBuf> {
+        self.state_file(HEALTH.extension)
     }
 
     /// Whether TLS is switched off, so that nodes need no certificates.

@@ -14,6 +14,9 @@ use std::os::unix::fs::{MetadataExt as _, symlink};
 use std::path::{Path, PathBuf};
 use tar::{EntryType, Header};
 
+/// Limit for the size of all saved files. A backup and a restore keep several copies in memory.
+pub(super) const MAX_MIB: u64 = 64;
+
 /// Saved files by their names in the archive.
 pub(super) type SavedFiles = BTreeMap<PathBuf, SavedFile>;
 
@@ -91,6 +94,11 @@ impl SavedFile {
             group: Group::of(found.gid(), daemon_group),
         };
         Ok((saved, found))
+    }
+
+    /// Returns the contents of a file of the daemon, whose user could have put anything else there.
+    pub(super) fn contents(path: &Path) -> io::Result<Vec<u8>> {
+        Ok(Self::read(path, 0, MAX_MIB << 20)?.0.bytes().to_vec())
     }
 
     /// Whether the same file is at `path`.

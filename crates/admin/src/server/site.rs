@@ -6,7 +6,7 @@ use crate::shared::failure::Failure;
 use crate::shared::inventory::has_clusters;
 use libqdevice::base::{ClusterName, Protection};
 use libqdevice::report::ClusterList;
-use libqdevice::server::{Memory, QnetdSettings, StoredRegistry};
+use libqdevice::server::{Memory, QnetdSettings};
 use qdevice_health::events::{self, Event, EventKind};
 use qdevice_pki::certs::{CertError, Database, moved_database};
 use qdevice_system::answer::Source;
@@ -92,17 +92,6 @@ impl ArbiterSite {
         Ok(self.options.is_plain()
             || moved_database(&self.database).is_some()
             || self.has_database() && (self.has_served() || has_clusters(&self.database)?))
-    }
-
-    /// Returns the clusters whose names the server protects.
-    pub fn registered_clusters(&self) -> Vec<ClusterName> {
-        let text = self
-            .options
-            .registry_file()
-            .and_then(|file| fs::read(file).ok());
-        // The daemon reports a file that it cannot use.
-        let registry = StoredRegistry::from_text(&text.unwrap_or_default());
-        registry.map(|it| it.names()).unwrap_or_default()
     }
 
     /// Returns the daemon's history. `None` if it keeps none.

@@ -224,7 +224,12 @@ fn follow_cluster(access: Access) {
         compare_history(&mut browser, "qdevice-tool", &[]);
     }
     browser.window = arbiter_page;
-    compare_arbiter(&mut browser, access, "lost");
+    let state = if is_limited {
+        "no node connected"
+    } else {
+        "shut down"
+    };
+    compare_arbiter(&mut browser, access, state);
     browser.until_shown("#why", "No node of this cluster is connected");
     browser.until_shown(
         "#events",

@@ -92,6 +92,8 @@ pub(super) fn shutdown(site: &mut Site<'_>) -> Result<()> {
         &["metrics"],
         "corosync_qnetd_cluster_shut_down{cluster=\"test\"} 1",
     )?;
+    site.expect_output(ARBITER, &["status"], "Cluster \"test\" is shut down.")?;
+    site.expect_output(ARBITER, &["clusters"], "shut down")?;
     crate::reports::check(site.cluster)
 }
 
