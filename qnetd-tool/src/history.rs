@@ -2,7 +2,7 @@
 
 use crate::reports;
 use libqdevice::report::{History, ServerReport};
-use qdevice_admin::ArbiterSite;
+use qdevice_admin::{ArbiterSite, known_clusters};
 use qdevice_cli::cli::Context;
 use qdevice_cli::history::{DAEMON_TIME, HistoryOptions, Timeline, if_running};
 use qdevice_cli::table::Layout;
@@ -42,9 +42,12 @@ pub(crate) fn run(
     let gap = status.as_ref().and_then(|it| it.history_gap.as_ref());
     let is_complete = is_readable && gap.is_none();
     if let (Some(name), false, None, true) = (wanted, has_events, &decisions, is_complete) {
-        return Err(Failed::Refused(format!(
-            "Cluster {name} is unknown. Run corosync-qnetd-tool clusters to list the names\n"
-        )));
+        let known = deadline::within(DAEMON_TIME, || known_clusters(site));
+        if known.is_ok_and(|known| !known.contains_key(&name)) {
+            return Err(Failed::Refused(format!(
+                "Cluster {name} is unknown. Run corosync-qnetd-tool clusters to list the names\n"
+            )));
+        }
     }
     timeline.end_with(gap);
     Ok(timeline.print(context.format, decisions))

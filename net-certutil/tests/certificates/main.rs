@@ -17,6 +17,7 @@ mod hostile_joins;
 mod interop;
 mod joining;
 mod killed;
+mod known_clusters;
 mod listing;
 mod many_joins;
 mod matrix;
