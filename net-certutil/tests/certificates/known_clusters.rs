@@ -1,10 +1,17 @@
 //! All commands agree about the clusters that the arbiter knows, also after a restore.
 
-use crate::arbiter::Arbiter;
-use crate::host::OURS;
+use crate::arbiter::{Arbiter, pause};
+use crate::host::{Host, OURS};
 use crate::settings::{FILE, with_backup_of, with_hooks};
+use libqdevice::base::{Millis, NodeId, RingId, Time};
+use libqdevice::report::Moment;
+use libqdevice::wire::{Init, Message, PreInit};
+use qdevice_health::events::{ClusterHealth, KnownClusters, StoredAlarms};
 use serde_json::{Value, json};
 use std::fs;
+use std::io::Write as _;
+use std::net::TcpStream;
+use test_support::servers::ours;
 
 const HEALTH: &str = "lib/corosync-qnetd/state.health";
 
@@ -64,4 +71,74 @@ fn status_and_clusters_show_the_same_states() {
     let headline = "This arbiter has LOST cluster \"dead\".\nCluster \"off\" is shut down.\n\
                     Cluster \"out\" is revoked.\n";
     assert!(status.starts_with(headline), "{status}");
+}
+
+/// Connects a node of the C version, and waits until the arbiter lists its cluster.
+fn connect(arbiter: &Arbiter, cluster: &str) -> TcpStream {
+    let mut node = TcpStream::connect(arbiter.address).unwrap();
+    let init = Init::ffsplit(2, NodeId(1), RingId::new(1, 4));
+    for message in [
+        Message::PreInit(PreInit::new(1, cluster)),
+        Message::Init(init),
+    ] {
+        node.write_all(&message.encode(1 << 15).unwrap()).unwrap();
+    }
+    for _ in 0..200 {
+        if arbiter.host.tool_ok(&["-l"]).contains(cluster) {
+            return node;
+        }
+        pause();
+    }
+    panic!("{cluster} has not connected");
+}
+
+/// The daemon gives a cluster two minutes to boot, which pass here in simulated time.
+#[test]
+fn restored_arbiter_misses_a_connected_cluster() {
+    let Some(original) = with_hooks("") else {
+        return;
+    };
+    original.run_ok(OURS.server, &["--bundle", "-n", "unused"]);
+    let original = Arbiter::start_on(original, &ours("corosync-qnetd"), "on");
+    let _node = connect(&original, "lab");
+    original.host.tool_ok(&["backup", FILE]);
+    let own = json!({"version": 1, "healthy": ["own"], "others": []});
+    for (health, expected) in [(None, &["lab"][..]), (Some(own), &["lab", "own"])] {
+        let host = with_backup_of(&original.host);
+        if let Some(health) = health {
+            fs::write(host.path(HEALTH), health.to_string()).unwrap();
+        }
+        let output = host.run_ok(OURS.server, &["--restore", FILE]);
+        assert!(
+            output.contains("lost unless they connect: lab."),
+            "{output}"
+        );
+        assert_eq!(alarms_after_boot(&host), expected);
+
+        let arbiter = Arbiter::run_on(host);
+        arbiter.host.tool_ok(&["forget", "lab"]);
+        arbiter.daemon.signal("TERM");
+        assert_eq!(arbiter.daemon.wait().0, Some(0));
+        assert_eq!(alarms_after_boot(&arbiter.host), expected[1..]);
+    }
+}
+
+/// Returns the clusters that a daemon with this host's health file announces and lists as lost if
+/// no node connects.
+fn alarms_after_boot(host: &Host) -> Vec<String> {
+    let text = fs::read(host.path(HEALTH)).unwrap();
+    let known = StoredAlarms::<KnownClusters>::from_text(&text).unwrap();
+    let mut health = ClusterHealth::restored(Time::default(), Moment(0), known.problems);
+    let end = Time::default().after(Millis(180_000));
+    let mut announced = Vec::new();
+    while let Some(now) = health.next_deadline().filter(|at| *at < end) {
+        announced.extend(
+            health
+                .check_next(now, |_| None)
+                .and_then(|event| event.cluster),
+        );
+    }
+    announced.sort();
+    assert!(health.lost_names().eq(&announced), "{announced:?}");
+    announced.iter().map(ToString::to_string).collect()
 }

@@ -1,18 +1,20 @@
 //! The files beside the database that a backup needs in order to rebuild an arbiter: the options,
-//! the mail settings, the hooks and the registry of clusters.
+//! the mail settings, the hooks, the registry of clusters and the names of the connected ones.
 //!
 //! They form an archive of their own inside the backup, which earlier releases ignore. They belong
 //! to the daemon's database, so a backup of any other database does not have them.
 
 use crate::server::archive::Backup;
 use crate::server::database_dir::owner_of;
+use crate::server::known_clusters::connected_clusters;
 use crate::server::new_file::path_in_proc;
 use crate::server::saved_file::{self, MAX_MIB, SavedFile, SavedFiles};
-use crate::server::settings_plan::{HOOKS, MAIL, MAIL_FILE, OPTIONS, REGISTRY};
+use crate::server::settings_plan::{CONNECTED, HOOKS, MAIL, MAIL_FILE, OPTIONS, REGISTRY};
 use crate::server::site::ArbiterSite;
 use crate::shared::files::open_unlinked;
-use libqdevice::base::escape_controls;
+use libqdevice::base::{ClusterName, escape_controls};
 use libqdevice::server::StoredRegistry;
+use qdevice_health::events::KnownClusters;
 use qdevice_pki::certs::CertError;
 use qdevice_system::daemon_options::qnetd::NAME;
 use qdevice_system::daemon_options::{DaemonOptions, options_file};
@@ -20,6 +22,7 @@ use qdevice_system::notify::hooks::is_trusted;
 use qdevice_system::os_error::Plain;
 use qdevice_system::supervisor::Supervisor;
 use rustix::fs::OFlags;
+use std::collections::BTreeSet;
 use std::fmt::Display;
 use std::fs::{self, File, Metadata};
 use std::io::{self, ErrorKind};
@@ -61,10 +64,20 @@ impl HostFiles {
         if let Some(path) = site.options.registry_file() {
             found.add(REGISTRY, &path, found.read_registry(&path, group));
         }
+        found.add_connected(&connected_clusters(site));
         let hooks = site.options.hooks();
         let added = found.add_hooks(hooks, group);
         found.note(hooks, added);
         found
+    }
+
+    fn add_connected(&mut self, names: &BTreeSet<ClusterName>) {
+        if names.is_empty() {
+            return;
+        }
+        let mut known = KnownClusters::default();
+        known.expect(names);
+        self.add(CONNECTED, CONNECTED.as_ref(), SavedFile::of_daemon(&known));
     }
 
     fn add_hooks(&mut self, path: &Path, group: u32) -> io::Result<()> {

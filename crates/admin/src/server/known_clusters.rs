@@ -6,11 +6,12 @@ use crate::server::site::ArbiterSite;
 use crate::shared::failure::Failure;
 use crate::shared::inventory::{self, read_crls};
 use anyhow::Result;
-use libqdevice::base::ClusterName;
+use libqdevice::base::{ClusterName, Millis};
 use libqdevice::report::{ClusterList, ClusterReport, LostCluster, Moment, ServerReport};
 use libqdevice::server::StoredRegistry;
 use qdevice_health::events::{KnownClusters, StoredAlarms};
 use qdevice_pki::certs::{CertError, Side, read_deny_list};
+use qdevice_system::deadline;
 use qdevice_system::ipc::QnetdJson;
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
@@ -99,6 +100,29 @@ pub fn missed_clusters(
     }
     Ok(Sources { lost, ..sources }.combine())
 }
+
+/// Returns the clusters that are connected, or were when the daemon last saw them.
+pub(super) fn connected_clusters(site: &ArbiterSite) -> BTreeSet<ClusterName> {
+    let mut names = monitored(site);
+    // The file is a few seconds behind the daemon. A daemon that hangs must not prevent a backup.
+    deadline::within(DAEMON_TIME, || {
+        if let Ok(status) = site.daemon().ask::<ServerReport>(&QnetdJson::Status) {
+            names.extend(
+                status
+                    .lost_clusters
+                    .iter()
+                    .map(|one| (one.cluster_name(), false)),
+            );
+        }
+        if let Ok(list) = site.daemon().ask::<ClusterList>(&QnetdJson::List(None)) {
+            names.extend(list.clusters.iter().map(|one| (one.cluster_name(), true)));
+        }
+    });
+    names.retain(|_, is_connected| *is_connected);
+    names.into_keys().collect()
+}
+
+const DAEMON_TIME: Millis = Millis(3_000);
 
 #[derive(Debug, Default)]
 struct Sources {

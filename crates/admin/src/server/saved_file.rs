@@ -5,8 +5,9 @@ use crate::shared::files::open_unlinked;
 use nix::unistd;
 use qdevice_pki::certs::FileOwner;
 use qdevice_system::durable;
-use qdevice_system::stored_file::with_suffix;
+use qdevice_system::stored_file::{PRIVATE, with_suffix};
 use rustix::fs::OFlags;
+use serde::Serialize;
 use std::collections::BTreeMap;
 use std::fs::{self, Metadata};
 use std::io::{self, ErrorKind, Read as _};
@@ -94,6 +95,15 @@ impl SavedFile {
             group: Group::of(found.gid(), daemon_group),
         };
         Ok((saved, found))
+    }
+
+    /// Creates a private file of the daemon with this value as JSON.
+    pub(super) fn of_daemon(value: &impl Serialize) -> io::Result<Self> {
+        Ok(Self::Regular {
+            bytes: serde_json::to_vec(value)?,
+            mode: PRIVATE,
+            group: Group::Daemon,
+        })
     }
 
     /// Returns the contents of a file of the daemon, whose user could have put anything else there.

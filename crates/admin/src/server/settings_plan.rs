@@ -8,6 +8,8 @@ use std::path::{Path, PathBuf};
 pub(super) enum Kind {
     /// The ring addresses of the clusters.
     Registry,
+    /// The names of the clusters that were connected.
+    Connected,
     Options,
     Mail,
     Hook,
@@ -20,6 +22,7 @@ impl Kind {
         let is_in_hooks = name.parent() == Some(HOOKS.as_ref()) && name.file_name().is_some();
         match name.to_str() {
             Some(REGISTRY) => Some(Self::Registry),
+            Some(CONNECTED) => Some(Self::Connected),
             Some(OPTIONS) => Some(Self::Options),
             Some(MAIL) => Some(Self::Mail),
             Some(HOOKS) => Some(Self::Hook),
@@ -30,6 +33,7 @@ impl Kind {
     pub(super) const fn title(self) -> &'static str {
         match self {
             Self::Registry => "the known clusters",
+            Self::Connected => "the connected clusters",
             Self::Options => "the options",
             Self::Mail => "the mail settings",
             Self::Hook => "the hook",
@@ -41,6 +45,7 @@ impl Kind {
 pub(super) const OPTIONS: &str = "options";
 pub(super) const MAIL: &str = "mail";
 pub(super) const REGISTRY: &str = "clusters";
+pub(super) const CONNECTED: &str = "connected";
 /// Directory with the hooks, or the only hook if `event_hook` names a program.
 pub(super) const HOOKS: &str = "hooks";
 
@@ -90,6 +95,7 @@ pub(super) struct Layout {
     pub(super) is_restored: bool,
     pub(super) hooks: PathBuf,
     pub(super) registry: Option<PathBuf>,
+    pub(super) health: Option<PathBuf>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -165,6 +171,9 @@ impl Facts {
         let kind = Kind::of(name)?;
         let path = match kind {
             Kind::Registry => layout.registry.clone()?,
+            // An arbiter that is in service knows better which clusters use it.
+            Kind::Connected if self.existing == Existing::Keep => return None,
+            Kind::Connected => layout.health.clone()?,
             Kind::Options | Kind::Mail | Kind::Hook if !self.may_write_etc => {
                 return Some(Step::Omit(Omission::NotRoot));
             }
@@ -194,6 +203,7 @@ mod tests {
             is_restored: true,
             hooks: format!("/{dir}/hooks").into(),
             registry: Some(format!("/{dir}/clusters").into()),
+            health: Some(format!("/{dir}/health").into()),
         }
     }
 
@@ -271,6 +281,7 @@ mod tests {
         for (names, expected) in [
             (&[][..], &["NotInBackup"][..]),
             (&["mail"], &["Mail /etc/corosync/qdevice-mail.conf"]),
+            (&["connected"], &["Connected /saved/health"]),
             (&["hooks"], &["Hook /saved/hooks"]),
             (&["hooks/mail"], &["Hook /saved/hooks/mail"]),
             (
@@ -280,6 +291,8 @@ mod tests {
         ] {
             assert_eq!(plan(names, |_| ()), expected, "{names:?}");
         }
-        assert!(plan(&[], |it| it.existing = Existing::Keep).is_empty());
+        for names in [&[][..], &["connected"]] {
+            assert!(plan(names, |it| it.existing = Existing::Keep).is_empty());
+        }
     }
 }

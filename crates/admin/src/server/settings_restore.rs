@@ -13,6 +13,7 @@ use crate::server::site::ArbiterSite;
 use crate::shared::inventory::has_clusters;
 use chrono::Utc;
 use libqdevice::base::escape_controls;
+use qdevice_health::events::{KnownClusters, StoredAlarms};
 use qdevice_pki::certs::CertError;
 use qdevice_system::os_error::Plain;
 use qdevice_system::stored_file::with_suffix;
@@ -65,6 +66,7 @@ fn facts(site: &ArbiterSite, settings: &HostFiles, existing: Existing) -> Facts 
         is_restored: options.uses(&site.database),
         hooks: options.hooks().to_owned(),
         registry: options.registry_file(),
+        health: options.health_file(),
     };
     let saved = settings.files().get(Path::new(OPTIONS)).and_then(|file| {
         let options = ArbiterOptions::in_text(file.bytes())?;
@@ -125,7 +127,7 @@ impl Restore {
         match (self.put_in_dir(kind, file, path), kind) {
             (Ok(()), _) => {}
             // No vote needs these files.
-            (Err(error), Kind::Mail | Kind::Hook) => {
+            (Err(error), Kind::Connected | Kind::Mail | Kind::Hook) => {
                 let (path, error) = (path.display(), Plain(&error));
                 self.tell(format!("Warning: cannot restore {path}: {error}"));
             }
@@ -146,6 +148,10 @@ impl Restore {
                 self.create_state_dir(dir)?;
                 return self.write(kind, file, path, path, self.daemon.0);
             }
+            Kind::Connected => {
+                self.create_state_dir(dir)?;
+                return self.expect(file, path);
+            }
             // The daemon's user owns the directory above the hooks, and could exchange it
             // meanwhile.
             Kind::Hook => create_dir().and_then(|()| open_trusted(dir))?,
@@ -159,6 +165,29 @@ impl Restore {
                 target.display()
             ));
         }
+        Ok(())
+    }
+
+    /// Adds the clusters that were connected to the daemon's health file at `path`.
+    fn expect(&mut self, connected: &SavedFile, path: &Path) -> io::Result<()> {
+        let parse =
+            |text: &[u8]| StoredAlarms::<KnownClusters>::from_text(text).map_err(io::Error::other);
+        let saved = parse(connected.bytes())?;
+        let names = saved.problems.names().into_keys().collect();
+        let mut health = match SavedFile::contents(path) {
+            Err(error) if error.kind() != ErrorKind::NotFound => return Err(error),
+            Ok(text) if !text.is_empty() => parse(&text)?,
+            Ok(_) | Err(_) => saved,
+        };
+        health.problems.expect(&names);
+        SavedFile::of_daemon(&health)?.write(path, None, self.daemon)?;
+        let names: Vec<String> = names.iter().map(ToString::to_string).collect();
+        self.tell(format!(
+            "These clusters were connected at the time of the backup, and will be reported as lost \
+             unless they connect: {}. If one will not use this arbiter, run corosync-qnetd-tool \
+             forget CLUSTER once the arbiter is running.",
+            names.join(", ")
+        ));
         Ok(())
     }
 
