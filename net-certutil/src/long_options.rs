@@ -50,7 +50,8 @@ fn prepare_output(file: &Path) -> Result<(), Failure> {
 }
 
 pub(crate) fn restore(env: &mut Env<'_>, site: &ArbiterSite, file: &Path) -> Result<(), Failure> {
-    let (restored, settings) = restore::restore(site, &Backup::read(file)?)?;
+    let announce = |lines: Vec<String>| env.print(lines.join("\n"));
+    let (restored, settings) = restore::restore(site, &Backup::read(file)?, announce)?;
     warn_of_invalid_list(env, site);
     for sentence in settings {
         env.print(sentence);

@@ -122,7 +122,8 @@ fn restore_file(
     let backup = ServerCertificates::read_backup(file)?;
     let database = database_of(site, &backup).unwrap_or_else(|| site.database.clone());
     let site = &site.clone().with_database(database);
-    service::certificates(site)?.check_restore(&backup)?;
+    let contents = service::certificates(site)?.check_restore(&backup)?;
+    change.note(&contents.join("\n"));
     let danger = "If this arbiter takes over the name or address of the one that was backed up, the original must stay off. \
         Otherwise both halves of a cluster can get a vote.";
     if has_nodes || site.has_served() || site.may_have_nodes()? {
@@ -139,7 +140,7 @@ fn restore_file(
     }
     // The settings belong where the next start expects them, and the stopped process may have had
     // other options.
-    let site = &ArbiterSite::read(&context.socket).with_database(site.database.clone());
+    let site = &site.with_next_options();
     let action = format!("Restore the identity from {}", file.display());
     let restored = change.step(&action, || ServerCertificates::of(site).restore(&backup));
     if let Ok(Some((_, settings))) = &restored {

@@ -8,6 +8,7 @@ use qdevice_admin::{ArbiterSite, ClusterState, known_clusters};
 use qdevice_cli::change::{self, ChangeOptions};
 use qdevice_cli::cli::Context;
 use qdevice_cli::tool::Exit;
+use qdevice_health::events::EventKind;
 use qdevice_system::answer::{Failed, TextRequest};
 use qdevice_system::ipc::Command;
 use qdevice_system::problem::Problem;
@@ -33,11 +34,14 @@ pub(crate) fn run(
         let action = format!(
             "Stop reporting cluster \"{name}\" as lost, and forget its TLS setting and ring addresses"
         );
-        change.step(&action, || match daemon.text(&request) {
+        let forgotten = change.step(&action, || match daemon.text(&request) {
             // The daemon has nothing to forget about a cluster that only has a certificate.
             Err(Failed::Refused(_)) if is_listed_as_absent(site, name) => Ok(()),
             reply => Ok(reply.map(drop)?),
         })?;
+        if forgotten.is_some() {
+            site.record(EventKind::ClusterForgotten, Some(name.clone()), None);
+        }
         change.note(
             "This command does not revoke any certificates. A cluster with a valid one stays in \
              the list of corosync-qnetd-tool clusters.",

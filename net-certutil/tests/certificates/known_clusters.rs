@@ -142,3 +142,37 @@ fn alarms_after_boot(host: &Host) -> Vec<String> {
     assert!(health.lost_names().eq(&announced), "{announced:?}");
     announced.iter().map(ToString::to_string).collect()
 }
+
+#[test]
+fn commands_leave_a_line_in_the_history() {
+    let Some(mut arbiter) = Arbiter::start() else {
+        return;
+    };
+    let token = arbiter.token(&["--uses", "3"]);
+    let host = &arbiter.host;
+    host.run_ok(OURS.server, &["--bundle", "-n", "c"]);
+    for option in ["--dry-run", "--yes"] {
+        host.tool_ok(&["forget", "c", option]);
+        host.tool_ok(&["backup", FILE, option]);
+    }
+    host.tool_ok(&["backup", "/etc/corosync/moved.tar", "--move", "--yes"]);
+    assert!(arbiter.daemon.child.wait().unwrap().success());
+    host.run_ok(OURS.server, &["--restore", FILE]);
+    let history = host.tool_ok(&["history", "c"]);
+    for sentence in [
+        "Created a token for cluster c, valid until 2",
+        " for up to 3 nodes\n",
+        "Forgot cluster c on request\n",
+        "Wrote a backup to /etc/corosync/arbiter.tar\n",
+        "Wrote a backup to /etc/corosync/moved.tar, and stopped this arbiter permanently\n",
+        "Restored a backup that was made on 2",
+    ] {
+        assert_eq!(
+            history.matches(sentence).count(),
+            1,
+            "{sentence}: {history}"
+        );
+    }
+    let stored = fs::read_to_string(host.path("lib/corosync-qnetd/state.history")).unwrap();
+    assert!(!stored.contains(token.rsplit('/').next().unwrap()));
+}

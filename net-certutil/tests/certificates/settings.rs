@@ -143,3 +143,39 @@ fn backup_skips_oversized_files() {
     host.run_ok(OURS.server, &["--restore", FILE]);
     assert_eq!(host.run_ok("ls", &[HOOKS]), "own\n");
 }
+
+#[test]
+fn restore_describes_the_backup() {
+    let Some(original) = with_hooks("install /dev/null own") else {
+        return;
+    };
+    for cluster in ["db", "gone"] {
+        original.run_ok(OURS.server, &["--bundle", "-n", cluster]);
+    }
+    let unknown = "ab".repeat(32);
+    original.tool_ok(&["certs", "revoke", "gone", "--yes"]);
+    original.tool_ok(&["certs", "revoke", "--fingerprint", &unknown, "--yes"]);
+    original.tool_ok(&["backup", FILE]);
+    let list = format!("TZ=UTC tar --full-time -tvf {FILE} | awk '{{ print $4 \"T\" $5; exit }}'");
+    let made_at = original.run_ok("sh", &["-c", &list]);
+    let host = with_backup_of(&original);
+    for output in [
+        host.tool_ok(&["restore", FILE, "--dry-run"]),
+        host.run_ok(OURS.server, &["--restore", FILE]),
+    ] {
+        for part in [
+            &format!("This is a backup that was made on {}Z.\n", made_at.trim()),
+            "\nClusters: db, gone\n",
+            " cert9.db, key4.db, ",
+            ", hooks/own, *.crt (3)\n",
+            "\nRevocations:\n  the certificate of node bundle in cluster \"gone\" with serial ",
+            &format!(
+                "\n  the certificate with fingerprint {unknown}\nLater revocations are undone"
+            ),
+        ] {
+            assert!(output.contains(part), "{part}: {output}");
+        }
+    }
+    let again = host.tool_ok(&["restore", FILE, "--dry-run", "--yes"]);
+    assert!(again.contains("keeps its own revocations"), "{again}");
+}

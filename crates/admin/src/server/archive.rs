@@ -4,7 +4,8 @@
 
 use crate::server::database_dir::is_ours;
 use crate::shared::failure::Failure;
-use chrono::Utc;
+use crate::shared::inventory::date;
+use chrono::{DateTime, Utc};
 use libqdevice::base::{Fingerprint, check_version, shell_word, text_version};
 use openssl::sha::sha256;
 use qdevice_pki::certs::CertError;
@@ -20,7 +21,10 @@ use std::{fmt, thread};
 pub(crate) type Files = BTreeMap<PathBuf, Vec<u8>>;
 
 /// The files of a complete backup.
-pub struct Backup(Files);
+pub struct Backup {
+    files: Files,
+    made_at: Option<DateTime<Utc>>,
+}
 
 /// Does not show the files, because they contain keys.
 impl fmt::Debug for Backup {
@@ -42,14 +46,33 @@ impl Backup {
 
     /// Reads a backup from `source`, the content of `file`.
     pub(super) fn read_from(file: &Path, source: impl Read + Send) -> Result<Self, Failure> {
-        let files = read(file, &decompress(file, source)?)?;
+        let archive = decompress(file, source)?;
+        let files = read(file, &archive)?;
         check_is_backup(&files)?;
-        Ok(Self(files))
+        let made_at = oldest_time(&archive);
+        Ok(Self { files, made_at })
     }
 
     pub const fn files(&self) -> &Files {
-        &self.0
+        &self.files
     }
+
+    /// Returns a phrase for the backup that says when it was made.
+    pub(super) fn title(&self) -> String {
+        match self.made_at {
+            Some(at) => format!("a backup that was made on {}", date(at)),
+            None => "a backup of unknown age".to_owned(),
+        }
+    }
+}
+
+/// Returns the time of the oldest file. All files have the time of the backup, unless somebody has
+/// edited them.
+fn oldest_time(archive: &[u8]) -> Option<DateTime<Utc>> {
+    let mut archive = tar::Archive::new(archive);
+    let entries = archive.entries().ok()?.map_while(Result::ok);
+    let times = entries.filter_map(|entry| entry.header().mtime().ok());
+    DateTime::from_timestamp(times.filter(|time| *time > 0).min()?.try_into().ok()?, 0)
 }
 
 /// Reads an archive, but only the start of a file that is obviously something else.

@@ -17,6 +17,7 @@ use crate::shared::files::{MAX_SIZE, lock, names_in};
 use crate::shared::inventory::read_crls;
 use chrono::Utc;
 use libqdevice::base::shell_word;
+use qdevice_health::events::EventKind;
 use qdevice_pki::certs::{
     AUTHORITY_FILE, CertError, Database, DenyList, Identity, LockedDir, MOVED_SUFFIX,
     SERVER_NICKNAME, Side,
@@ -54,23 +55,34 @@ pub fn backup(
     out: &mut dyn Write,
 ) -> Result<Vec<String>, Failure> {
     Database::existing_files(&site.database)?;
-    save(site, |archive| write_new(file, out, archive))
+    save(site, file, |archive| write_new(file, out, archive))
 }
 
 /// Like [`backup`], but replaces an earlier backup atomically.
 pub(super) fn replace_backup(site: &ArbiterSite, file: &Path) -> Result<Vec<String>, Failure> {
-    save(site, |archive| replace_file(file, archive))
+    save(site, file, |archive| replace_file(file, archive))
 }
 
 fn save(
     site: &ArbiterSite,
+    file: &Path,
     write: impl FnOnce(&[u8]) -> Result<(), Failure>,
 ) -> Result<Vec<String>, Failure> {
     let record = LastBackup::of(&site.database);
     let packed = pack(&lock(&site.database)?, site)?;
     write(&packed.archive)?;
     record.store(site);
+    site.record(EventKind::BackupCreated, None, Some(destination(file)));
     Ok(packed.left_out)
+}
+
+/// Returns the place of a backup for the history.
+fn destination(file: &Path) -> String {
+    if file == Path::new("-") {
+        return "the standard output".to_owned();
+    }
+    let path = std::path::absolute(file);
+    path.as_deref().unwrap_or(file).display().to_string()
 }
 
 /// Whether a file is a backup of this server that has nothing more than the server.
@@ -242,10 +254,17 @@ pub fn relocate(site: &ArbiterSite, file: &Path, out: &mut dyn Write) -> Result<
     let is_resumed = is_resumed(dir)?;
     let server = find_server(site)?;
     let was_running = server.is_some();
-    let moved = |packed: Packed| Moved {
-        site: site.clone(),
-        was_running,
-        left_out: packed.left_out,
+    let finish = |packed: Packed| {
+        let text = format!(
+            "{}, and stopped this arbiter permanently",
+            destination(file)
+        );
+        site.record(EventKind::BackupCreated, None, Some(text));
+        Moved {
+            site: site.clone(),
+            was_running,
+            left_out: packed.left_out,
+        }
     };
     if is_resumed {
         // The earlier run may have been killed between two files.
@@ -253,7 +272,7 @@ pub fn relocate(site: &ArbiterSite, file: &Path, out: &mut dyn Write) -> Result<
         stop_server(server, site)?;
         let packed = pack(&lock(&disabled)?, site)?;
         write_new(file, out, &packed.archive)?;
-        return Ok(moved(packed));
+        return Ok(finish(packed));
     }
     let locked = lock(dir)?;
     // With a damaged database, the server would not start again, neither here nor there.
@@ -275,7 +294,7 @@ pub fn relocate(site: &ArbiterSite, file: &Path, out: &mut dyn Write) -> Result<
     }
     let _stopped = stopped?;
     let Err(failure) = write_new(file, out, &packed.archive) else {
-        return Ok(moved(packed));
+        return Ok(finish(packed));
     };
     let state = if file == Path::new("-") {
         // Another program may have read a complete output, so the database stays disabled.

@@ -194,14 +194,15 @@ impl<'a> ServerCertificates<'a> {
         Backup::read(file).map_err(error)
     }
 
-    /// Checks a backup for [`restore`](Self::restore). The server may still run.
-    pub fn check_restore(&self, backup: &Backup) -> Result<()> {
+    /// Checks a backup for [`restore`](Self::restore). The server may still run. Returns lines that
+    /// describe the backup.
+    pub fn check_restore(&self, backup: &Backup) -> Result<Vec<String>> {
         restore::check(self.dir, backup).map_err(error)
     }
 
     /// Restores a backup, and says what it has done with the settings. The server must be stopped.
     pub fn restore(&self, backup: &Backup) -> Result<(Restored, Vec<String>)> {
-        restore::restore(self.site, backup).map_err(error)
+        restore::restore(self.site, backup, drop).map_err(error)
     }
 }
 

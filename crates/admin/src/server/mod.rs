@@ -3,6 +3,7 @@
 pub mod answer_join;
 pub mod archive;
 pub mod backup;
+mod backup_contents;
 pub mod bundle;
 pub mod ca;
 pub(crate) mod certificates;

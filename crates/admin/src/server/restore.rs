@@ -2,6 +2,7 @@
 
 use crate::server::archive::{self, Backup, Files};
 use crate::server::backup::{Stopped, check_usable};
+use crate::server::backup_contents;
 use crate::server::ca::existing_authority;
 use crate::server::database_dir::{self, is_ours, owner_of};
 use crate::server::host_files::HostFiles;
@@ -18,6 +19,7 @@ use crate::shared::inventory::from_files;
 use crate::shared::other_files::other_file;
 use chrono::Utc;
 use libqdevice::base::shell_word;
+use qdevice_health::events::EventKind;
 use qdevice_pki::certs::{
     AUTHORITY_FILE, CertError, Database, FileOwner, Filter, LockedDir, certificate_der,
 };
@@ -39,19 +41,46 @@ pub enum Restored {
 
 /// Fails if [`restore`] would refuse a backup. Unpacks it into a temporary directory that only this
 /// user can enter.
-pub fn check(dir: &Path, backup: &Backup) -> Result<(), Failure> {
+///
+/// Returns lines that describe the backup.
+pub fn check(dir: &Path, backup: &Backup) -> Result<Vec<String>, Failure> {
     let failed = |error: io::Error| CertError::file(std::env::temp_dir(), error);
     let temporary = tempfile::tempdir().map_err(failed)?;
     let trial = temporary.path().join("nssdb");
     unpack(backup.files(), &trial, &trial, Owner::caller())?;
-    compare_identity(&trial, dir).map(drop)
+    // A restore cannot use the backup if its settings are damaged.
+    HostFiles::of(backup)?;
+    Ok(describe(backup, &trial, &compare_identity(&trial, dir)?))
+}
+
+/// Describes a backup that is unpacked in `new`, and what it means for the revocations.
+fn describe(backup: &Backup, new: &Path, present: &Present) -> Vec<String> {
+    let mut lines = backup_contents::describe(backup, new);
+    lines.push(
+        match present {
+            Present::Same => {
+                "This arbiter keeps its own revocations. Later revocations on other \
+            arbiters are not in the backup."
+            }
+            Present::Replaceable => {
+                "Later revocations are undone, so the nodes that they locked out \
+            can connect again. Repeat them with corosync-qnetd-tool certs revoke."
+            }
+        }
+        .to_owned(),
+    );
+    lines
 }
 
 /// Restores the identity and the settings of a server from a backup. The server must be stopped.
 ///
-/// Also returns sentences about the settings. They come first, so that an interrupted restore can
-/// be repeated.
-pub fn restore(site: &ArbiterSite, backup: &Backup) -> Result<(Restored, Vec<String>), Failure> {
+/// Passes the lines of [`check`] to `announce` before it changes anything. Also returns sentences
+/// about the settings. They come first, so that an interrupted restore can be repeated.
+pub fn restore(
+    site: &ArbiterSite,
+    backup: &Backup,
+    announce: impl FnOnce(Vec<String>),
+) -> Result<(Restored, Vec<String>), Failure> {
     let dir = &site.database;
     let settings = HostFiles::of(backup)?;
     let _stopped = Stopped::check(site)?;
@@ -61,6 +90,7 @@ pub fn restore(site: &ArbiterSite, backup: &Backup) -> Result<(Restored, Vec<Str
     let prepare = || -> Result<_, Failure> {
         unpack(backup.files(), &new, dir, owner_of(dir))?;
         let present = compare_identity(&new, dir)?;
+        announce(describe(backup, &new, &present));
         let existing = match present {
             Present::Same if site.uses_database() => Existing::Keep,
             Present::Same | Present::Replaceable => Existing::Replace,
@@ -70,17 +100,23 @@ pub fn restore(site: &ArbiterSite, backup: &Backup) -> Result<(Restored, Vec<Str
             settings_restore::restore(site, &settings, existing)?,
         ))
     };
-    match (prepare(), &locked) {
+    let (restored, report) = match (prepare(), &locked) {
         (Ok((Present::Same, report)), Some(locked)) => {
-            Ok((Restored::Merged(keep_identity(site, &new, locked)?), report))
+            (Restored::Merged(keep_identity(site, &new, locked)?), report)
         }
         (Ok((_, report)), _) => {
             let restored = replace(&new, dir).map_err(|error| CertError::file(dir, error))?;
-            LastBackup::of(dir).store(site);
-            Ok((restored, report))
+            (restored, report)
         }
-        (Err(failure), _) => discard(&new).and(Err(failure)),
+        (Err(failure), _) => return discard(&new).and(Err(failure)),
+    };
+    // The restored options may name another state file.
+    let site = &site.with_next_options();
+    if let Restored::Replaced { .. } = restored {
+        LastBackup::of(dir).store(site);
     }
+    site.record(EventKind::BackupRestored, None, Some(backup.title()));
+    Ok((restored, report))
 }
 
 /// Takes the news of the unpacked backup in `new`, and removes it.

@@ -436,7 +436,7 @@ fn no_certificate_of_node(node: &str, name: &CertifiedName, of_cluster: &[&Entry
     ))
 }
 
-fn describe(entry: &Entry) -> String {
+pub(super) fn describe(entry: &Entry) -> String {
     let serial = &entry.description.serial;
     let state = match entry.status {
         Status::ByDate(_) | Status::Revoked if entry.is_replaced() => " (replaced)",

@@ -54,6 +54,12 @@ impl ArbiterSite {
         Self { database, ..self }
     }
 
+    /// Reads the options again, after the daemon has stopped or its options file has changed.
+    #[must_use]
+    pub fn with_next_options(&self) -> Self {
+        Self::read(&self.socket).with_database(self.database.clone())
+    }
+
     pub fn daemon(&self) -> Source<'_> {
         Source::at(&self.socket)
     }

@@ -11,6 +11,7 @@ use crate::shared::inventory::{Entry, Status, date, mark_revoked, of_cluster};
 use crate::shared::option_values::cluster_name;
 use chrono::Utc;
 use libqdevice::base::{host_text, shell_word};
+use qdevice_health::events::EventKind;
 use qdevice_pki::certs::{CertError, CertifiedName, Database, JoinToken, LockedDir, OpenTokens};
 use qdevice_system::problem::Problem;
 use std::os::unix::fs::MetadataExt as _;
@@ -115,6 +116,15 @@ pub(super) fn issue(site: &ArbiterSite, request: &TokenRequest) -> Result<Issued
         let _ = joined.write_tokens(&old_tokens);
         return Err(failure);
     }
+    let limits = format!(
+        "valid until {} for up to {} nodes",
+        issued.expires, request.uses
+    );
+    site.record(
+        EventKind::TokenCreated,
+        Some(name.as_str().into()),
+        Some(limits),
+    );
     Ok(issued)
 }
 
