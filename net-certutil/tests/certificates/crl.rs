@@ -1,6 +1,6 @@
 //! Tests our commands on a database in which `crlutil` has revoked certificates.
 
-use crate::host::{Host, OURS, REQUEST, RunResult, SCRIPTS, SERVER_DB, signed};
+use crate::host::{self, Host, OURS, REQUEST, RunResult, SCRIPTS, SERVER_DB, signed};
 use qdevice_pki::certs::parse_certificate;
 use std::fs;
 use test_support::skip;
@@ -109,4 +109,43 @@ fn backup_with_only_copy_of_list_is_kept() {
     set_list(&host, &["9999"]);
     let result = backup();
     assert!(result.err.contains("already exists"), "{result:?}");
+}
+
+#[test]
+fn crlutil_revokes_our_certificates() {
+    if skip::without(&["crlutil"]) {
+        return;
+    }
+    let Some(host) = host::enrolled() else {
+        return;
+    };
+    let file = fs::read(host.path("qnetd/nssdb/cluster-c.crt")).unwrap();
+    let serial = parse_certificate(&file).unwrap().serial_number().to_bn();
+    set_list(&host, &[&serial.unwrap().to_string()]);
+    assert!(is_listed_as_revoked(&host));
+}
+
+/// Earlier releases have issued serial numbers of 127 bits.
+#[test]
+fn doctor_reports_a_cut_serial_number() {
+    let Some((host, _)) = enrolled() else {
+        return;
+    };
+    set_list(&host, &[&(i64::MAX - 1).to_string()]);
+    assert_eq!(host.doctor().exit, Some(0));
+    set_list(&host, &[&(1_u128 << 126).to_string()]);
+    let checked = host.doctor();
+    assert_eq!(checked.exit, Some(2), "{checked:?}");
+    for part in [
+        "No certificates are revoked",
+        "entry 7fffffffffffffff",
+        "certs revoke CLUSTER",
+    ] {
+        assert!(checked.out.contains(part), "{checked:?}");
+    }
+    host.tool_ok(&["certs", "revoke", "c", "--yes"]);
+    let (_, command) = checked.out.split_once("delete the entry: ").unwrap();
+    host.run_ok("sh", &["-ec", command.lines().next().unwrap()]);
+    assert_eq!(host.doctor().exit, Some(0));
+    assert!(is_listed_as_revoked(&host));
 }

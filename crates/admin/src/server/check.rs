@@ -14,9 +14,9 @@ use chrono::Utc;
 use libqdevice::base::shell_word;
 use libqdevice::report::Code;
 use qdevice_pki::certs::{
-    AUTHORITY_FILE, AUTHORITY_NICKNAME, CertError, Database, DenyList, Filter, Identity, Role,
-    SERVER_NAME, SERVER_NICKNAME, Side, certificate_der, enrol_command, issued_by, moved_database,
-    new_authority_command, parse_certificate, read_deny_list, renewal_command,
+    AUTHORITY_FILE, AUTHORITY_NICKNAME, CertError, Crls, Database, DenyList, Filter, Identity,
+    Role, SERVER_NAME, SERVER_NICKNAME, Side, certificate_der, enrol_command, issued_by,
+    moved_database, new_authority_command, parse_certificate, read_deny_list, renewal_command,
 };
 use std::path::Path;
 
@@ -42,6 +42,7 @@ pub(super) fn check_server(site: &ArbiterSite, findings: &mut Findings) -> Optio
     check_authority(dir, &identity, findings);
     check_own(dir, &identity, findings);
     check_deny_list(site, &identity, findings);
+    check_crls(dir, identity.anchors.crls(), findings);
     Some(identity)
 }
 
@@ -144,7 +145,8 @@ fn check_deny_list(site: &ArbiterSite, identity: &Identity, findings: &mut Findi
     let file = dir.join(DenyList::FILE);
     match read_deny_list(dir) {
         Ok(list) => {
-            let count = list.fingerprints().len() + identity.anchors.crls().entries();
+            let crls = identity.anchors.crls();
+            let count = list.fingerprints().len() + crls.entries() - crls.cut_entries();
             findings.ok(match count {
                 0 => "No certificates are revoked".to_owned(),
                 1 => "1 certificate is revoked".to_owned(),
@@ -168,6 +170,27 @@ fn check_deny_list(site: &ArbiterSite, identity: &Identity, findings: &mut Findi
         }
         Err(error) => findings.failed(&error),
     }
+}
+
+/// Finds a revocation by `crlutil` that has failed without an error.
+fn check_crls(dir: &Path, crls: &Crls, findings: &mut Findings) {
+    if crls.cut_entries() == 0 {
+        return;
+    }
+    let serial = Crls::CUT_SERIAL;
+    findings.error(
+        Code::RevocationList,
+        format!(
+            "The revocation list in the database has the entry {serial:x}, which crlutil stores in \
+             place of a longer serial number. The entry does not revoke that certificate"
+        ),
+        format!(
+            "corosync-qnetd-tool certs revoke CLUSTER (with --node NODE for a single node), then \
+             delete the entry: echo rmcert {serial} | crlutil -M -n {} -d {}",
+            shell_word(AUTHORITY_NICKNAME),
+            shell_word(&dir.to_string_lossy())
+        ),
+    );
 }
 
 /// Checks the latest certificate of each cluster, if its file still exists.

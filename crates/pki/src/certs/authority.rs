@@ -290,13 +290,15 @@ fn extend(
     Ok(())
 }
 
-/// Returns a random serial number of 127 bits. Unlike a counter it needs no file and no lock.
+/// Returns a random serial number of 62 bits. Unlike a counter it needs no file and no lock.
+///
+/// NSS's `crlutil` cannot revoke a number of more than 63 bits.
 fn serial() -> Result<Asn1Integer, ErrorStack> {
-    let mut bytes = [0; 16];
+    let mut bytes = [0; 8];
     openssl::rand::rand_bytes(&mut bytes)?;
-    // Makes the number positive, and longer than the serial numbers of the C scripts, which count
-    // from 1.
-    bytes[0] = bytes[0] & 0x7f | 0x40;
+    // Makes the number longer than the serial numbers of the C scripts, which count from 1, and
+    // smaller than the one that crlutil stores in place of a longer number.
+    bytes[0] = bytes[0] & 0x1f | 0x20;
     Asn1Integer::from_bn(&*BigNum::from_slice(&bytes)?)
 }
 
@@ -446,7 +448,7 @@ mod tests {
     fn serial_numbers_are_random() {
         let one = serial().unwrap().to_bn().unwrap();
         let other = serial().unwrap().to_bn().unwrap();
-        assert_eq!((one.num_bits(), other.num_bits()), (127, 127));
+        assert_eq!((one.num_bits(), other.num_bits()), (62, 62));
         assert_ne!(one, other);
     }
 

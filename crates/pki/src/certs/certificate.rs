@@ -412,7 +412,7 @@ mod tests {
         );
         assert_eq!(description.begin.to_rfc3339(), "2026-11-22T12:00:00+00:00");
         assert_eq!(description.end.to_rfc3339(), "2126-11-23T12:00:00+00:00");
-        assert_eq!(description.serial.len(), 32);
+        assert_eq!(description.serial.len(), 16);
     }
 
     #[test]

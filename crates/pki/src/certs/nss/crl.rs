@@ -45,6 +45,20 @@ impl Crls {
         entries.map(StackRef::len).sum()
     }
 
+    /// The serial number that `crlutil` silently stores in place of any larger one.
+    pub const CUT_SERIAL: i64 = i64::MAX;
+
+    /// Returns the number of entries with [`Self::CUT_SERIAL`], which revoke nothing.
+    #[must_use]
+    pub fn cut_entries(&self) -> usize {
+        let is_cut = |entry: &&X509RevokedRef| {
+            let serial = entry.serial_number().to_bn();
+            serial.is_ok_and(|serial| serial.to_vec() == Self::CUT_SERIAL.to_be_bytes())
+        };
+        let entries = self.0.iter().filter_map(|list| list.get_revoked());
+        entries.flatten().filter(is_cut).count()
+    }
+
     /// Returns the number of entries that `other` does not have.
     #[must_use]
     pub fn missing_from(&self, other: &Self) -> usize {
