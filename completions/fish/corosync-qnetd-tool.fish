@@ -120,7 +120,7 @@ complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand 
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand certs; and not __fish_seen_subcommand_from list renew revoke" -s p -l socket -d 'Path to the daemon\'s local socket' -r -F
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand certs; and not __fish_seen_subcommand_from list renew revoke" -l json -d 'Print JSON'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand certs; and not __fish_seen_subcommand_from list renew revoke" -s h -l help -d 'Show this help'
-complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand certs; and not __fish_seen_subcommand_from list renew revoke" -f -a "list" -d 'List the certificates of the arbiter and of all clusters'
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand certs; and not __fish_seen_subcommand_from list renew revoke" -f -a "list" -d 'List all certificates and the open tokens'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand certs; and not __fish_seen_subcommand_from list renew revoke" -f -a "renew" -d 'Renew the arbiter\'s certificate or a cluster\'s certificates'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand certs; and not __fish_seen_subcommand_from list renew revoke" -f -a "revoke" -d 'Lock out a cluster, a node or one certificate'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand certs; and __fish_seen_subcommand_from list" -l database -d 'Use the database in this directory instead of the daemon\'s' -r -f -a "(__fish_complete_directories)"

@@ -56,7 +56,7 @@ pub(crate) struct CertsOptions {
 
 #[derive(Debug, Subcommand)]
 enum CertsCommand {
-    /// List the certificates of the arbiter and of all clusters
+    /// List all certificates and the open tokens
     List,
     /// Renew the arbiter's certificate or a cluster's certificates
     Renew(RenewOptions),

@@ -1,6 +1,7 @@
 //! Tests `--list` and `certs list` as text and JSON.
 
-use crate::host::{NODE_DB, OURS, REQUEST, SERVER_DB, enrolled, signed};
+use crate::arbiter::{Arbiter, join};
+use crate::host::{Host, NODE_DB, OURS, REQUEST, SERVER_DB, enrolled, signed};
 use serde_json::Value;
 
 fn json(text: &str) -> Value {
@@ -67,4 +68,39 @@ fn warns_30_days_before_expiry_with_command() {
             assert!(warned.ends_with(command), "{warned}");
         }
     }
+}
+
+#[test]
+fn lists_open_tokens_without_their_secrets() {
+    let Some(arbiter) = Arbiter::start() else {
+        return;
+    };
+    let tokens = ["3", "1"].map(|uses| arbiter.token(&["--uses", uses]));
+    for token in &tokens {
+        assert_eq!(join(&Host::new().unwrap(), token).exit, Some(0));
+    }
+    let host = &arbiter.host;
+    let mistyped = json(&host.tool_ok(&["token", "typo", "--host", "h", "--json"]));
+    let expires = mistyped["details"]["expires"].as_str().unwrap();
+    let text = host.tool_ok(&["certs", "list"]);
+    let block = format!("Cluster:     \"typo\"\n  Expires:     {expires}\n  Uses left:   16\n");
+    assert!(text.ends_with(&block), "{text}");
+    let output = host.tool_ok(&["certs", "list", "--json"]);
+    let listed = json(&output);
+    let open = listed["tokens"].as_array().unwrap().iter();
+    let open = open.map(|token| format!("{} {}", token["cluster"], token["uses_left"]));
+    assert_eq!(open.collect::<Vec<_>>(), ["\"c\" 2", "\"typo\" 16"]);
+
+    let file = format!("{SERVER_DB}/joined/tokens.json");
+    let stored = json(&host.run_ok("cat", &[&file]));
+    let key = stored["tokens"][0]["key"].as_str().unwrap();
+    for secret in [key, tokens[0].rsplit('/').next().unwrap()] {
+        assert!(!text.contains(secret) && !output.contains(secret));
+    }
+    host.run_ok("sh", &["-c", &format!("echo damaged >{file}")]);
+    let text = host.tool_ok(&["certs", "list"]);
+    assert!(
+        text.contains("QNet CA") && text.contains("cannot list the open tokens"),
+        "{text}"
+    );
 }

@@ -1,9 +1,11 @@
-//! `--list` and `certs list`: all certificates of this host.
+//! `--list` and `certs list`: all certificates of this host, and the open tokens of an arbiter.
 
 use crate::shared::env::Env;
 use crate::shared::inventory::{self, Entry, Location, Status, date};
 use chrono::{DateTime, Utc};
-use qdevice_pki::certs::{CertError, Filter, Phase, Role, Side, renewal_command, with_database};
+use qdevice_pki::certs::{
+    CertError, Filter, OpenToken, OpenTokens, Phase, Role, Side, renewal_command, with_database,
+};
 use qdevice_system::Format;
 use serde::{Serialize, Serializer};
 use std::fmt;
@@ -16,6 +18,8 @@ pub struct Listing {
     side: Side,
     now: DateTime<Utc>,
     entries: Vec<Entry>,
+    /// Only their owner can read the tokens, so an error must not hide the certificates.
+    tokens: Result<Vec<Token>, CertError>,
 }
 
 impl Listing {
@@ -23,6 +27,10 @@ impl Listing {
         let now = Utc::now();
         Ok(Self {
             entries: inventory::certificates(dir, side, &Filter::All, now)?,
+            tokens: match side {
+                Side::Server => open_tokens(dir, now),
+                Side::Node => Ok(Vec::new()),
+            },
             dir: dir.to_owned(),
             side,
             now,
@@ -43,11 +51,15 @@ impl Listing {
 
 impl fmt::Display for Listing {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let blocks: Vec<String> = self
+        let mut blocks: Vec<String> = self
             .entries
             .iter()
             .map(|entry| block(entry, self.side))
             .collect();
+        match &self.tokens {
+            Ok(tokens) => blocks.extend(tokens.iter().map(Token::block)),
+            Err(error) => blocks.push(format!("Warning: cannot list the open tokens: {error}")),
+        }
         f.write_str(&with_database(&blocks.join("\n\n"), self.side, &self.dir))
     }
 }
@@ -61,6 +73,7 @@ impl Serialize for Listing {
             side: side_name(self.side),
             database: self.dir.display().to_string(),
             certificates: self.entries.iter().map(certificate).collect(),
+            tokens: self.tokens.clone().ok(),
         };
         list.serialize(serializer)
     }
@@ -82,6 +95,42 @@ struct List {
     side: &'static str,
     database: String,
     certificates: Vec<Certificate>,
+    /// The tokens with which nodes can still join. `None` if they cannot be read.
+    tokens: Option<Vec<Token>>,
+}
+
+/// An open token, without its secret.
+#[derive(Debug, Clone, Serialize)]
+struct Token {
+    cluster: String,
+    expires: String,
+    /// Number of nodes that can still join with it.
+    uses_left: u64,
+}
+
+impl Token {
+    fn block(&self) -> String {
+        format!(
+            "Open token\n  Cluster:     \"{}\"\n  Expires:     {}\n  Uses left:   {}",
+            self.cluster.escape_debug(),
+            self.expires,
+            self.uses_left
+        )
+    }
+}
+
+fn open_tokens(dir: &Path, now: DateTime<Utc>) -> Result<Vec<Token>, CertError> {
+    let describe = |token: &OpenToken| Token {
+        cluster: token.cluster.clone(),
+        expires: date(
+            DateTime::from_timestamp(token.expires, 0).unwrap_or(DateTime::<Utc>::MAX_UTC),
+        ),
+        uses_left: u64::from(token.uses) - token.nodes.len() as u64,
+    };
+    Ok(OpenTokens::read(dir)?
+        .usable(now.timestamp())
+        .map(describe)
+        .collect())
 }
 
 #[derive(Serialize)]

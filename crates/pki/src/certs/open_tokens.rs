@@ -74,6 +74,12 @@ impl OpenTokens {
         self.tokens.iter().any(|token| now < token.expires)
     }
 
+    /// Returns the tokens with which a node can join at `now`, in seconds since 1970.
+    pub fn usable(&self, now: i64) -> impl Iterator<Item = &OpenToken> {
+        let tokens = self.tokens.iter();
+        tokens.filter(move |token| token.fault(now).is_none())
+    }
+
     /// Adds a token. Removes tokens that expired more than a month ago.
     ///
     /// Nodes that use an expired token get [`TokenFault::Expired`] until the token is removed.
@@ -100,12 +106,7 @@ impl OpenTokens {
     /// Removes the tokens of a cluster. Returns how many of them were still usable.
     pub fn revoke(&mut self, cluster: &CertifiedName, now: i64) -> usize {
         let is_of = |token: &OpenToken| token.cluster == cluster.as_str();
-        let open = self
-            .tokens
-            .iter()
-            .filter(|token| is_of(token))
-            .filter(|token| token.fault(now).is_none())
-            .count();
+        let open = self.usable(now).filter(|token| is_of(token)).count();
         self.tokens.retain(|token| !is_of(token));
         open
     }
