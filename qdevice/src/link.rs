@@ -229,6 +229,9 @@ impl Link {
             State::Idle | State::Resolving(_) => std::future::pending().await,
             State::Connecting(attempt) => match attempt.await {
                 Ok((stream, address)) => self.on_connected(stream, address),
+                Err(error) if error.kind() == io::ErrorKind::ConnectionRefused => {
+                    self.fail(LinkFault::ConnectRefused(Numbered(&error).to_string()))
+                }
                 Err(error) => self.fail(LinkFault::ConnectFailed(Numbered(&error).to_string())),
             },
             State::Up { framed, .. } => tokio::select! {
@@ -459,7 +462,7 @@ mod tests {
         let reason = "(111): Connection refused".to_owned();
         assert_eq!(
             link.next().await,
-            Event::Down(LinkFault::ConnectFailed(reason))
+            Event::Down(LinkFault::ConnectRefused(reason))
         );
     }
 

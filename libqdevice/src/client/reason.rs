@@ -1,5 +1,5 @@
 use crate::base::{Level, ServerLoss, TlsMismatch, TlsSupport, VoteReason};
-use crate::report::FailureCause;
+use crate::report::{FailureCause, FailureKind};
 use crate::vote::StrategyFault;
 use crate::wire::{DecodeFault, Malformed, MsgType, ReplyErrorCode, SendFault, tls_number};
 
@@ -8,6 +8,9 @@ use crate::wire::{DecodeFault, Malformed, MsgType, ReplyErrorCode, SendFault, tl
 pub enum LinkFault {
     #[error("Can't connect to qnetd host. {0}")]
     ConnectFailed(String),
+    /// The server's host has answered that nothing listens on the port.
+    #[error("Can't connect to qnetd host. {0}")]
+    ConnectRefused(String),
     #[error("Server closed connection")]
     Closed,
     #[error("Unhandled error when reading from server. Disconnecting from server ({0})")]
@@ -136,7 +139,7 @@ impl LinkFault {
     /// Returns the reason as D-Bus, hooks and the journal name it.
     pub const fn loss(&self) -> ServerLoss {
         match self {
-            Self::ConnectFailed(_) => ServerLoss::Unreachable,
+            Self::ConnectFailed(_) | Self::ConnectRefused(_) => ServerLoss::Unreachable,
             Self::Closed => ServerLoss::Closed,
             Self::ReadFailed(_) | Self::TlsAlert(_) | Self::WriteFailed(_) => {
                 ServerLoss::LinkFailed
@@ -285,6 +288,22 @@ impl Reason {
             Some(TlsMismatch::Withdrawn)
         } else {
             None
+        }
+    }
+
+    /// Returns what the failure shows about the network.
+    pub fn kind(&self) -> FailureKind {
+        if let Self::LinkLost(LinkFault::ConnectRefused(_)) = self {
+            return FailureKind::Refused;
+        }
+        let is_unanswered = matches!(
+            self,
+            Self::ConnectTimeout | Self::EchoTimeout | Self::LinkLost(LinkFault::ConnectFailed(_))
+        );
+        if is_unanswered {
+            FailureKind::Unanswered
+        } else {
+            FailureKind::Other
         }
     }
 

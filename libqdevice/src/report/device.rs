@@ -397,6 +397,8 @@ pub struct LinkFailure {
     /// Cause, if it is another than a stopped server or a broken network.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cause: Option<FailureCause>,
+    #[serde(default, skip_serializing_if = "FailureKind::is_other")]
+    pub kind: FailureKind,
 }
 
 impl LinkFailure {
@@ -409,6 +411,31 @@ impl LinkFailure {
     /// Whether the server has answered, but TLS has failed.
     pub fn is_of_tls(&self) -> bool {
         self.cause == Some(FailureCause::Tls)
+    }
+}
+
+words! {
+    /// Evidence about the network in a failed attempt or a lost connection.
+    #[derive(Default)]
+    pub enum FailureKind {
+        /// The server's host could not be found or reached, or has not replied in time.
+        Unanswered = "unanswered";
+        /// The server's host has refused the connection, so the network works.
+        Refused = "refused";
+        /// Any other failure, or one of a daemon that does not report the kind.
+        #[default]
+        Other = "other";
+        _ => Unknown;
+    }
+}
+
+impl FailureKind {
+    #[expect(
+        clippy::trivially_copy_pass_by_ref,
+        reason = "serde requires this signature"
+    )]
+    fn is_other(&self) -> bool {
+        *self == Self::Other
     }
 }
 

@@ -25,8 +25,8 @@ pub use code::Code;
 pub use decision::{Decision, History, Input, Outcome, Told, WhatIf};
 pub use device::{
     AgreementReport, ApartNode, AwaitedFor, AwaitedNode, BackingServer, CastReport,
-    ConnectionState, DeviceReport, FailureCause, LinkFailure, LinkReport, QuorumNode, ServerChoice,
-    StorageReport, VoteChange,
+    ConnectionState, DeviceReport, FailureCause, FailureKind, LinkFailure, LinkReport, QuorumNode,
+    ServerChoice, StorageReport, VoteChange,
 };
 pub use exclusion::{Exclusion, ExclusionRule};
 pub use forced::{ForcedEnd, ForcedReport, ForcedState, NoForce};

@@ -4,9 +4,8 @@ use super::stale_votes::without_stale_votes;
 use crate::fix::{Fix, Step};
 use libqdevice::base::phrases::{nodes, verb};
 use libqdevice::base::{NodeId, NodeNames, Vote, escape_controls};
-use libqdevice::client::{LinkFault, Reason};
 use libqdevice::report::{
-    AgreementReport, AwaitedFor, BackingServer, Code, DeviceReport, LinkFailure, QuorumView,
+    AgreementReport, AwaitedFor, BackingServer, Code, DeviceReport, FailureKind, QuorumView,
 };
 
 /// Description of a problem, and its fix.
@@ -120,8 +119,10 @@ impl<'a> Case<'a> {
 
     /// Whether this node is cut off, and has tried each server without a reply from its host.
     pub(super) fn hears_no_host(&self) -> bool {
-        let is_silent =
-            |one: &BackingServer| one.link.last_failure.as_ref().is_some_and(is_silence);
+        let is_silent = |one: &BackingServer| {
+            let failure = one.link.last_failure.as_ref();
+            failure.is_some_and(|failure| failure.kind == FailureKind::Unanswered)
+        };
         self.is_cut_off() && self.servers.iter().all(is_silent)
     }
 
@@ -143,17 +144,6 @@ impl<'a> Case<'a> {
     pub(super) fn start_absent(&self) -> Step {
         Step::start_or_repair(&self.names, &self.absent)
     }
-}
-
-/// Whether a broken network can explain the failure. A refusal shows that the network works.
-///
-/// A report has only the text of these failures.
-fn is_silence(failure: &LinkFailure) -> bool {
-    let text = &failure.text;
-    let cannot_connect = LinkFault::ConnectFailed(String::new()).to_string();
-    let timeouts = [Reason::ConnectTimeout, Reason::EchoTimeout];
-    timeouts.iter().any(|timeout| *text == timeout.to_string())
-        || text.starts_with(&cannot_connect) && !text.ends_with("Connection refused")
 }
 
 pub(super) fn denies_vote(server: &BackingServer) -> bool {

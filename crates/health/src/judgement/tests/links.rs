@@ -61,17 +61,19 @@ fn rejected_node_does_not_blame_the_server() {
 fn node_that_reaches_nobody_suspects_its_network() {
     let mut changes = json!({"link": link("connecting"), "cast": cast("nack"), "membership": [1], "quorate": false});
     expect(&changes, HealthState::NoArbiter, "Fix: start n2, or");
-    let failed = |error: &str| Reason::LinkLost(LinkFault::ConnectFailed(error.to_owned()));
+    // The text must not decide.
+    let failed = |fault: fn(String) -> LinkFault| Reason::LinkLost(fault("error".to_owned()));
     let own_network = "Fix: check this node's network first";
     for (reason, advice) in [
         (Reason::ConnectTimeout, own_network),
         (Reason::EchoTimeout, own_network),
-        (failed("(113): No route to host"), own_network),
-        (failed("(111): Connection refused"), "Fix: start n2, or"),
+        (failed(LinkFault::ConnectFailed), own_network),
+        (failed(LinkFault::ConnectRefused), "Fix: start n2, or"),
         (Reason::LinkLost(LinkFault::Closed), "Fix: start n2, or"),
         (Reason::Overslept(60_000), "Fix: start n2, or"),
     ] {
-        changes["link"]["last_failure"] = json!({"at_ms": 1, "text": reason.to_string()});
+        changes["link"]["last_failure"] =
+            json!({"at_ms": 1, "text": reason.to_string(), "kind": reason.kind()});
         expect(&changes, HealthState::NoArbiter, advice);
     }
 }

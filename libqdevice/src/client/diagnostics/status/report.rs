@@ -252,6 +252,7 @@ fn link_report(view: &View<'_>, server: usize, wall: Wall<'_>) -> LinkReport {
             at_ms: wall(*at),
             text: reason.to_string(),
             cause: reason.cause(),
+            kind: reason.kind(),
         }),
     }
 }
@@ -334,12 +335,13 @@ mod tests {
         let failure = |bench: &Bench| bench.report().link.last_failure.unwrap();
         assert_eq!(failure(&bench).text, "Server closed connection");
         bench.wait(5_000);
-        let refused = LinkFault::ConnectFailed("Connection refused".into());
+        let refused = LinkFault::ConnectRefused("Connection refused".into());
         bench.link(Link::Down(refused));
         let at_ms = Moment(bench.now);
         bench.wait(8_000);
         let expected = LinkFailure {
             cause: None,
+            kind: crate::report::FailureKind::Refused,
             at_ms,
             text: "Can't connect to qnetd host. Connection refused".into(),
         };

@@ -7,7 +7,7 @@ use crate::setup::tests::{cluster, join};
 use crate::setup::wait::check_no_namesake;
 use crate::setup::wish::{Host, Join, Wish};
 use libqdevice::base::Algorithm;
-use libqdevice::report::{ConnectionState, FailureCause, LinkFailure};
+use libqdevice::report::{ConnectionState, FailureCause, FailureKind, LinkFailure};
 use qdevice_health::remedy::Remedy;
 
 /// The checks compare with the arbiters that corosync has loaded.
@@ -146,6 +146,7 @@ fn arbiter_with_a_namesake_is_no_success() {
         link.last_failure = Some(LinkFailure {
             at_ms: link.connected_at_ms.unwrap(),
             text: String::new(),
+            kind: FailureKind::Other,
             cause,
         });
         assert_eq!(check_no_namesake(&report).is_ok(), is_success, "{state:?}");

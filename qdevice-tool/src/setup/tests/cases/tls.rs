@@ -8,7 +8,9 @@ use crate::setup::tests::world::World;
 use crate::setup::wish::{Join, Wish};
 use crate::site::{ConfFile, Process, Site};
 use libqdevice::base::{Algorithm, NodeId, TlsSupport};
-use libqdevice::report::{ConnectionState, DeviceReport, FailureCause, LinkFailure, Moment};
+use libqdevice::report::{
+    ConnectionState, DeviceReport, FailureCause, FailureKind, LinkFailure, Moment,
+};
 use qdevice_health::remedy::Remedy;
 
 const TLS: &str = "quorum.device.net.tls";
@@ -44,6 +46,7 @@ fn refuse_daemon(site: &mut Site, cause: FailureCause) {
     link.last_failure = Some(LinkFailure {
         at_ms: Moment(1),
         text: String::new(),
+        kind: FailureKind::Other,
         cause: Some(cause),
     });
 }

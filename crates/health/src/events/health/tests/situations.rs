@@ -5,7 +5,7 @@ use super::world::{World, node_report, set_connected};
 use crate::events::NodeHealth;
 use libqdevice::base::{NodeId, NodeState, Time, Vote};
 use libqdevice::report::{
-    ConfiguredNode, ConnectionState, DeviceReport, LinkFailure, Moment, QuorumNode,
+    ConfiguredNode, ConnectionState, DeviceReport, FailureKind, LinkFailure, Moment, QuorumNode,
 };
 
 const NONE: [&str; 3] = [""; 3];
@@ -301,6 +301,7 @@ fn isolated_node_does_not_claim_its_old_quorum() {
     report.link.last_failure = Some(LinkFailure {
         at_ms: Moment(0),
         text: "Connect timeout".to_owned(),
+        kind: FailureKind::Unanswered,
         cause: None,
     });
     for (state, advice) in [
