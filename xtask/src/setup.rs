@@ -110,6 +110,7 @@ const OTHER_TESTS: &[Need] = &[
     program("cibadmin", "pacemaker-cli-utils"),
     program("promtool", "prometheus"),
     program("jq", "jq"),
+    program("rpmbuild", "rpm"),
 ];
 
 /// Everything that `cargo xtask test` installs.
