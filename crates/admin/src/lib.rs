@@ -28,3 +28,17 @@ pub use shared::env::Env;
 pub use shared::join_link::{Rules, Terms};
 pub use shared::listing::Listing;
 pub use shared::option_values;
+
+/// Returns the schema of each report that this crate defines.
+#[cfg(feature = "schema")]
+pub fn schemas(generator: &mut schemars::SchemaGenerator) -> Vec<(&'static str, schemars::Schema)> {
+    use schemars::JsonSchema as _;
+    use shared::{findings, listing};
+    vec![
+        (listing::LIST_REPORT, listing::List::json_schema(generator)),
+        (
+            findings::CHECK_REPORT,
+            findings::Report::json_schema(generator),
+        ),
+    ]
+}

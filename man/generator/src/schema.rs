@@ -53,6 +53,7 @@ pub(crate) fn text() -> String {
         .into_generator();
     let reports = [
         of_daemons(generator),
+        qdevice_admin::schemas(generator),
         qdevice_cli::schemas(generator),
         corosync_qnetd_tool::schemas(generator),
         corosync_qdevice_tool::schemas(generator),

@@ -3,9 +3,25 @@
 use crate::arbiter::{Arbiter, join};
 use crate::host::{Host, NODE_DB, OURS, REQUEST, SERVER_DB, enrolled, signed};
 use serde_json::Value;
+use test_support::schema::Schema;
 
 fn json(text: &str) -> Value {
     serde_json::from_str(text).unwrap()
+}
+
+#[test]
+fn reports_follow_the_schema() {
+    let Some(host) = enrolled() else {
+        return;
+    };
+    host.tool_ok(&["certs", "renew", "c", "--host", "h"]);
+    for output in [
+        host.tool_ok(&["certs", "list", "--json"]),
+        host.run_ok(OURS.node, &["--list", "--json"]),
+        host.run(OURS.node, &["--check", "--json"]).out,
+    ] {
+        assert_eq!(Schema::strict().check(&json(&output)), Ok(()), "{output}");
+    }
 }
 
 #[test]

@@ -31,7 +31,7 @@ use std::path::Path;
 /// A program does not start or prints something unexpected.
 pub fn today(program: &Path) -> Result<Names> {
     let mut names = declared::names();
-    names.extend(json::names()?);
+    names.extend(json::names());
     names.extend(metrics::names(program)?);
     names.extend(running::names(program)?);
     Ok(names)

@@ -1,6 +1,5 @@
 //! Everything that scripts and other programs use, according to the snapshot, still exists.
 
-use qdevice_pki::certs::{CertError, Database};
 use released::{Names, missing, today};
 use std::fs;
 use std::path::Path;
@@ -8,11 +7,6 @@ use std::process::Command;
 
 #[test]
 fn names_of_snapshot_exist() {
-    // The names of the certificate programs come from a database of NSS.
-    let folder = tempfile::tempdir().unwrap();
-    if let Err(missing @ CertError::NoLibrary { .. }) = Database::create(folder.path()) {
-        return test_support::skip::because(missing);
-    }
     let today = today(Path::new(env!("CARGO_BIN_EXE_released"))).unwrap();
     let released = names(include_str!("../names.txt"));
     assert!(released.contains("option corosync-qnetd -f"));

@@ -17,9 +17,15 @@ pub struct Findings {
     found: Vec<Finding>,
 }
 
+pub(crate) const CHECK_REPORT: &str = "certificate-check";
+
+/// Output of `corosync-qdevice-net-certutil --check --json`.
 #[derive(Serialize)]
-struct Report<'a> {
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub(crate) struct Report<'a> {
     schema: u32,
+    #[serde(rename = "report")]
+    name: &'static str,
     side: &'static str,
     result: Severity,
     findings: &'a [Finding],
@@ -113,6 +119,7 @@ impl Findings {
         match format {
             Format::Json => env.print_json(&Report {
                 schema: SCHEMA,
+                name: CHECK_REPORT,
                 side: side_name(side),
                 result,
                 findings: &found,

@@ -70,6 +70,7 @@ impl Serialize for Listing {
             |entry: &Entry| Certificate::of(entry, (entry.description.end - self.now).num_days());
         let list = List {
             schema: SCHEMA,
+            report: LIST_REPORT,
             side: side_name(self.side),
             database: self.dir.display().to_string(),
             certificates: self.entries.iter().map(certificate).collect(),
@@ -82,6 +83,8 @@ impl Serialize for Listing {
 /// Version of the JSON format. The version stays the same when a field is added.
 pub(crate) const SCHEMA: u32 = 1;
 
+pub(crate) const LIST_REPORT: &str = "certificate-list";
+
 pub(crate) const fn side_name(side: Side) -> &'static str {
     match side {
         Side::Server => "server",
@@ -89,9 +92,13 @@ pub(crate) const fn side_name(side: Side) -> &'static str {
     }
 }
 
+/// Output of `certs list --json` and of `corosync-qdevice-net-certutil --list --json`.
 #[derive(Serialize)]
-struct List {
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub(crate) struct List {
     schema: u32,
+    report: &'static str,
+    #[cfg_attr(feature = "schema", schemars(extend("enum" = [Side::Server, Side::Node].map(side_name))))]
     side: &'static str,
     database: String,
     certificates: Vec<Certificate>,
@@ -101,8 +108,10 @@ struct List {
 
 /// An open token, without its secret.
 #[derive(Debug, Clone, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 struct Token {
     cluster: String,
+    /// In the format of RFC 3339.
     expires: String,
     /// Number of nodes that can still join with it.
     uses_left: u64,
@@ -134,7 +143,13 @@ fn open_tokens(dir: &Path, now: DateTime<Utc>) -> Result<Vec<Token>, CertError> 
 }
 
 #[derive(Serialize)]
+#[cfg_attr(
+    feature = "schema",
+    derive(schemars::JsonSchema),
+    schemars(rename = "ListedCertificate")
+)]
 struct Certificate {
+    #[cfg_attr(feature = "schema", schemars(extend("enum" = [Role::Authority, Role::Server, Role::Cluster].map(role_name))))]
     role: &'static str,
     clusters: Vec<String>,
     node: Option<String>,
@@ -142,7 +157,9 @@ struct Certificate {
     file: Option<String>,
     subject: String,
     issuer: String,
+    /// In hexadecimal.
     serial: String,
+    /// This and `expires` have the format of RFC 3339.
     issued: String,
     expires: String,
     days_left: i64,
@@ -151,8 +168,21 @@ struct Certificate {
     private_key: Option<bool>,
     in_use: bool,
     replaced: bool,
-    state: &'static str,
+    state: CertificateState,
     fingerprint: String,
+}
+
+#[derive(Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(rename_all = "lowercase")]
+enum CertificateState {
+    Valid,
+    /// It expires within 30 days.
+    Ending,
+    Ended,
+    /// It is not valid yet.
+    Early,
+    Revoked,
 }
 
 impl Certificate {
@@ -180,11 +210,11 @@ impl Certificate {
             in_use: entry.in_use,
             replaced: entry.is_replaced(),
             state: match entry.status {
-                Status::Revoked => "revoked",
-                Status::ByDate(Phase::Good) => "valid",
-                Status::ByDate(Phase::Ending(_)) => "ending",
-                Status::ByDate(Phase::Ended) => "ended",
-                Status::ByDate(Phase::Early) => "early",
+                Status::Revoked => CertificateState::Revoked,
+                Status::ByDate(Phase::Good) => CertificateState::Valid,
+                Status::ByDate(Phase::Ending(_)) => CertificateState::Ending,
+                Status::ByDate(Phase::Ended) => CertificateState::Ended,
+                Status::ByDate(Phase::Early) => CertificateState::Early,
             },
             fingerprint: entry.fingerprint.to_string(),
         }
