@@ -2,6 +2,7 @@ use serde::Serialize;
 
 /// Old and new value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Change<T> {
     pub old: T,
     pub new: T,

@@ -1,13 +1,16 @@
 //! The JSON schema of the tools' output, from the types of the reports.
 
-use libqdevice::report::{
-    ClusterList, DeviceReport, Heading, HeuristicsRun, History, Moment, QuorumView, SCHEMA,
-    ServerReport, WhatIf,
+use libqdevice::base::{
+    DisconnectReason, Heuristics, Quorate, RejectReason, ServerLoss, Vote, VoteReason,
 };
-use qdevice_health::events::{self, Source};
+use libqdevice::report::{
+    ClusterList, DeviceReport, ForcedEnd, ForcedState, Heading, HealthLevel, HealthState,
+    HeuristicsRun, History, Moment, QuorumView, SCHEMA, ServerReport, WhatIf,
+};
+use qdevice_health::events::{self, Event, Source};
 use qdevice_health::forecast::Forecast;
 use schemars::generate::SchemaSettings;
-use schemars::{JsonSchema, Schema, SchemaGenerator};
+use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde_json::{Value, json};
 
 const DESCRIPTION: &str = "Schema version 1, generated from the types of the reports. A program \
@@ -16,7 +19,7 @@ const DESCRIPTION: &str = "Schema version 1, generated from the types of the rep
     also allowed, so ignore anything that you do not recognise. Times are milliseconds since 1970. \
     The descriptions call the arbiter the server.";
 
-/// The fields that every line of `watch --json` has. docs/reference/dbus.md describes the others.
+/// The fields that every line of `watch --json` has. The others depend on the event.
 #[derive(JsonSchema)]
 #[schemars(extend("additionalProperties" = true))]
 #[expect(dead_code, reason = "it only describes the output")]
@@ -58,7 +61,7 @@ pub(crate) fn text() -> String {
         corosync_qnetd_tool::schemas(generator),
         corosync_qdevice_tool::schemas(generator),
     ];
-    let event = Line::json_schema(generator);
+    let event = event(generator);
     let mut events = generator.subschema_for::<Vec<StoredEvent>>().to_value();
     events["description"] = json!("The events, oldest first. Only `history --json` has them.");
     let mut definitions = generator.take_definitions(true);
@@ -73,7 +76,7 @@ pub(crate) fn text() -> String {
         definitions.insert(name.to_owned(), report);
         all.push(name);
     }
-    definitions.insert("event".to_owned(), event.to_value());
+    definitions.insert("event".to_owned(), event);
     all.push("event");
     let references: Vec<Value> = all
         .iter()
@@ -88,6 +91,59 @@ pub(crate) fn text() -> String {
     });
     // The descriptions are doc comments, in which `None` stands for `null`.
     format!("{schema:#}\n").replace("`None`", "`null`")
+}
+
+/// Returns the schema of a line of `watch --json`. The rules for an event apply by its name, so
+/// that the events of later releases are valid too.
+fn event(generator: &mut SchemaGenerator) -> Value {
+    let mut fields = Event::json_schema(generator).to_value();
+    let kinds = fields["oneOf"].take();
+    let mut line = Line::json_schema(generator).to_value();
+    for (name, rule) in fields["properties"].as_object().into_iter().flatten() {
+        line["properties"][name] = rule.clone();
+    }
+    let mut rules = Vec::new();
+    for kind in kinds.as_array().into_iter().flatten() {
+        let name = &kind["properties"]["event"]["const"];
+        let mut then = kind.clone();
+        for (field, words) in words(name.as_str().unwrap_or_default(), generator) {
+            then["properties"][field] = json!({"anyOf": [words, {"type": "string"}]});
+        }
+        rules.push(json!({"if": {"properties": {"event": {"const": name}}}, "then": then}));
+    }
+    line["allOf"] = rules.into();
+    line
+}
+
+/// Returns the fields that all events share as text, with the words that they have in this event.
+fn words(event: &str, generator: &mut SchemaGenerator) -> Vec<(&'static str, Schema)> {
+    type Words = fn(&mut SchemaGenerator) -> Schema;
+    fn of<T: JsonSchema>() -> Words {
+        SchemaGenerator::subschema_for::<T>
+    }
+    let votes: Words = |generator| {
+        let votes = generator.subschema_for::<Vote>();
+        json_schema!({"anyOf": [votes, {"const": events::NO_VOTE}]})
+    };
+    let (change, reason) = match event {
+        "vote-changed" => (Some(votes), Some(of::<VoteReason>())),
+        "partition-chosen" => (None, Some(of::<VoteReason>())),
+        "node-disconnected" => (None, Some(of::<DisconnectReason>())),
+        "client-rejected" => (None, Some(of::<RejectReason>())),
+        "server-disconnected" | "server-unavailable" => (None, Some(of::<ServerLoss>())),
+        "heuristics-changed" => (Some(of::<Heuristics>()), None),
+        "quorum-changed" => (Some(of::<Quorate>()), None),
+        "quorum-reported" => return vec![("quorum", generator.subschema_for::<Quorate>())],
+        "force-changed" => (Some(of::<ForcedState>()), Some(of::<ForcedEnd>())),
+        "health-changed" | "health-reported" => {
+            (Some(of::<HealthLevel>()), Some(of::<HealthState>()))
+        }
+        _ => (None, None),
+    };
+    let fields = [("old", change), ("new", change), ("reason", reason)].into_iter();
+    fields
+        .filter_map(|(name, words)| Some((name, words?(generator))))
+        .collect()
 }
 
 fn of_daemons(generator: &mut SchemaGenerator) -> Vec<(&'static str, Schema)> {

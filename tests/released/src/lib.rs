@@ -3,16 +3,12 @@
 //! ```text
 //! lists      the snapshot in names.txt, and the comparison with today's programs
 //! declared   names in the tables that the programs are made from: options, settings, socket, files
-//! json       fields and words of the JSON that docs/json-schema.json does not describe
-//! events     fields and words of the events
 //! samples    reports with every field and word, made from docs/json-schema.json
 //! metrics    metrics that the tools print for these reports
 //! running    D-Bus members, hook variables and journal fields of running daemons
 //! ```
 
 mod declared;
-mod events;
-mod json;
 mod lists;
 mod metrics;
 mod running;
@@ -31,7 +27,6 @@ use std::path::Path;
 /// A program does not start or prints something unexpected.
 pub fn today(program: &Path) -> Result<Names> {
     let mut names = declared::names();
-    names.extend(json::names());
     names.extend(metrics::names(program)?);
     names.extend(running::names(program)?);
     Ok(names)

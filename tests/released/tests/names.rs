@@ -1,5 +1,8 @@
 //! Everything that scripts and other programs use, according to the snapshot, still exists.
 
+use libqdevice::base::{Algorithm, Protection, RingId, TieBreaker};
+use qdevice_health::events::{EventKind, Record, Source};
+use qdevice_system::notify::bus::signal;
 use released::{Names, missing, today};
 use std::fs;
 use std::path::Path;
@@ -20,8 +23,8 @@ fn names_of_snapshot_exist() {
 
 #[test]
 fn comparison_finds_missing_names() {
-    let today = names("option corosync-qnetd -f\njson qnetd-list.clusters array");
-    let old = names("option corosync-qnetd -x\njson qnetd-list.clusters array");
+    let today = names("option corosync-qnetd -f\nmetric corosync_qnetd_up");
+    let old = names("option corosync-qnetd -x\nmetric corosync_qnetd_up");
     assert_eq!(missing(&old, &today), ["option corosync-qnetd -x"]);
     // Without root, the daemons do not run, and their names are not compared.
     let hook = names("hook COROSYNC_EVENT");
@@ -49,6 +52,55 @@ fn snapshot_has_only_names_of_today() {
     let list = names(&fs::read_to_string(&file).unwrap());
     assert!(list.contains("hook COROSYNC_EVENT") && list.contains("option corosync-qnetd -f"));
     assert!(!list.contains("option of an earlier release"));
+}
+
+#[test]
+fn signals_have_released_arguments() {
+    let (text, address) = (String::new, || "".into());
+    for kind in [
+        EventKind::VoteChanged {
+            ring: RingId::new(1, 1),
+            winners: Vec::new(),
+        },
+        EventKind::PartitionChosen {
+            nodes: Vec::new(),
+            names: Vec::new(),
+        },
+        EventKind::ClusterAppeared {
+            algorithm: Algorithm::Lms,
+            tie_breaker: TieBreaker::Lowest,
+        },
+        EventKind::ClusterGone,
+        EventKind::NodeConnected {
+            address: address(),
+            protection: Protection::Plain,
+        },
+        EventKind::NodeDisconnected { address: address() },
+        EventKind::NodeEnrolled {
+            host: text(),
+            address: address(),
+        },
+        EventKind::HeuristicsChanged,
+        EventKind::QuorumChanged,
+        EventKind::HealthChanged,
+        EventKind::ClientRejected { address: address() },
+        EventKind::ServerConnected {
+            host: text(),
+            port: 1,
+        },
+        EventKind::ServerDisconnected,
+        EventKind::ServerUnavailable,
+        EventKind::CertificateExpiring {
+            subject: text(),
+            not_after: 1,
+        },
+        EventKind::CertificatesReloaded { directory: text() },
+        EventKind::CertificatesKept { directory: text() },
+    ] {
+        let (member, arguments) = signal(&Record::new(Source::Qnetd, 1, 1, kind.into())).unwrap();
+        let line = format!(" signal {member}{}\n", arguments.signature());
+        assert!(include_str!("../names.txt").contains(&line), "{line}");
+    }
 }
 
 fn names(text: &str) -> Names {

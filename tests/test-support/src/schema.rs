@@ -151,7 +151,7 @@ mod tests {
     fn published_schema_allows_additions() {
         let event = |reason: &str| {
             json!({"schema": 1, "source": "qnetd", "sequence": 1, "at_ms": 1, "event": "vote-changed",
-                   "reason": reason})
+                   "reason": reason, "ring": {"node": 1, "seq": 4}, "winners": []})
         };
         let ring = json!({"node": 1, "seq": 4, "later": true});
         let heuristics = json!({"schema": 1, "report": "qdevice-heuristics", "version": "x", "at_ms": 1,
@@ -160,6 +160,11 @@ mod tests {
         assert!(Schema::strict().check(&heuristics).is_err());
         // Later versions have more reasons.
         assert_eq!(Schema::strict().check(&event("later")), Ok(()));
+        let mut other = event("later");
+        other["winners"] = json!("all");
+        assert!(Schema::published().check(&other).is_err());
+        other["event"] = json!("later");
+        assert_eq!(Schema::published().check(&other), Ok(()));
         let published = include_str!("../../../docs/json-schema.json");
         assert!(!published.contains("\"additionalProperties\": false"));
     }

@@ -12,12 +12,14 @@ use std::sync::Arc;
 ///
 /// Names of events and fields never change their meaning. New ones may be added.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Event {
     /// Kind of the event, with the fields that only this kind has.
     #[serde(flatten)]
     pub kind: EventKind,
     /// Name of the cluster that the event is about.
     #[serde(serialize_with = "serialize_name")]
+    #[cfg_attr(feature = "schema", schemars(with = "Option<String>"))]
     pub cluster: Option<ClusterName>,
     /// Id of the node that the event is about.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -47,8 +49,10 @@ pub struct Event {
 
 /// The problems that are open after an event.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Alarm {
     #[serde(rename = "problems", serialize_with = "serialize_problems")]
+    #[cfg_attr(feature = "schema", schemars(with = "BTreeSet<String>"))]
     pub(super) open: BTreeSet<Problem>,
     /// Whether clean shutdowns have caused all of them, or in an all-clear, all that have ended.
     pub(super) planned: bool,
@@ -69,6 +73,7 @@ pub struct Alarm {
 ///
 /// Addresses of nodes and clients have the form `address:port`.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(tag = "event", rename_all = "kebab-case")]
 pub enum EventKind {
     /// The vote of a node changed. The server reports the vote that it sent. A node reports the
