@@ -42,3 +42,29 @@ pub fn schemas(generator: &mut schemars::SchemaGenerator) -> Vec<(&'static str, 
         ),
     ]
 }
+
+#[cfg(test)]
+mod tests {
+    use std::process::Command;
+
+    #[test]
+    fn daemons_do_not_link_this_crate() {
+        let links_it = |package| {
+            let mut tree = Command::new(env!("CARGO"));
+            tree.args([
+                "tree",
+                "--frozen",
+                "--all-features",
+                "-e",
+                "normal",
+                "-p",
+                package,
+            ]);
+            let output = tree.output().unwrap();
+            assert!(output.status.success(), "{output:?}");
+            String::from_utf8_lossy(&output.stdout).contains(env!("CARGO_PKG_NAME"))
+        };
+        let packages = ["corosync-qnetd", "corosync-qdevice", "corosync-qnetd-tool"];
+        assert_eq!(packages.map(links_it), [false, false, true]);
+    }
+}
