@@ -8,6 +8,7 @@ use crate::server::archive::Backup;
 use crate::server::database_dir::owner_of;
 use crate::server::known_clusters::connected_clusters;
 use crate::server::new_file::path_in_proc;
+use crate::server::options::options_in_effect;
 use crate::server::saved_file::{self, MAX_MIB, SavedFile, SavedFiles};
 use crate::server::settings_plan::{CONNECTED, HOOKS, MAIL, MAIL_FILE, OPTIONS, REGISTRY};
 use crate::server::site::ArbiterSite;
@@ -16,8 +17,6 @@ use libqdevice::base::{ClusterName, escape_controls};
 use libqdevice::server::StoredRegistry;
 use qdevice_health::events::KnownClusters;
 use qdevice_pki::certs::CertError;
-use qdevice_system::daemon_options::qnetd::NAME;
-use qdevice_system::daemon_options::{DaemonOptions, options_file};
 use qdevice_system::notify::hooks::is_trusted;
 use qdevice_system::os_error::Plain;
 use qdevice_system::supervisor::Supervisor;
@@ -166,17 +165,6 @@ impl HostFiles {
             ..Self::default()
         })
     }
-}
-
-/// Returns the options file. The unit reads both, and that in `/etc/sysconfig` wins if it sets the
-/// options.
-pub(super) fn options_in_effect() -> PathBuf {
-    let [default, sysconfig] = ["default", "sysconfig"].map(|dir| format!("/etc/{dir}/{NAME}"));
-    let is_set = |text: Vec<u8>| DaemonOptions::in_text(&text, NAME).is_some();
-    if Path::new(&default).exists() && !fs::read(&sysconfig).is_ok_and(is_set) {
-        return default.into();
-    }
-    options_file(NAME).into()
 }
 
 /// Returns the warning about a file that a backup lacks.

@@ -7,8 +7,8 @@ use libqdevice::server::{QnetdSettings, StoredRegistry};
 use qdevice_pki::certs::parse_host;
 use qdevice_system::address::is_own_address;
 use qdevice_system::background_file::HEALTH;
-use qdevice_system::daemon_options::DaemonOptions;
 use qdevice_system::daemon_options::qnetd::NAME;
+use qdevice_system::daemon_options::{DaemonOptions, options_file};
 use qdevice_system::stored_file;
 use std::fs;
 use std::net::{IpAddr, ToSocketAddrs as _, UdpSocket};
@@ -114,6 +114,17 @@ impl ArbiterOptions {
         let is_usable = |ip: IpAddr| ip.is_unspecified() || has_loopback(ip) || is_own_address(ip);
         found.is_ok_and(|mut addresses| addresses.any(|address| is_usable(address.ip())))
     }
+}
+
+/// Returns the options file. The unit reads both, and that in `/etc/sysconfig` wins if it sets the
+/// options.
+pub(super) fn options_in_effect() -> PathBuf {
+    let [default, sysconfig] = ["default", "sysconfig"].map(|dir| format!("/etc/{dir}/{NAME}"));
+    let is_set = |text: Vec<u8>| DaemonOptions::in_text(&text, NAME).is_some();
+    if Path::new(&default).exists() && !fs::read(&sysconfig).is_ok_and(is_set) {
+        return default.into();
+    }
+    options_file(NAME).into()
 }
 
 const DEFAULT_PORT: u16 = 5403;

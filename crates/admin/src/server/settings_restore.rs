@@ -2,9 +2,9 @@
 
 use crate::server::archive::Backup;
 use crate::server::database_dir::owner_of;
-use crate::server::host_files::{HostFiles, open_trusted, options_in_effect};
+use crate::server::host_files::{HostFiles, open_trusted};
 use crate::server::new_file::path_in_proc;
-use crate::server::options::ArbiterOptions;
+use crate::server::options::{ArbiterOptions, options_in_effect};
 use crate::server::saved_file::SavedFile;
 use crate::server::settings_plan::{
     Existing, Facts, Kind, Layout, OPTIONS, Obstacle, Omission, SavedOptions, Step,
