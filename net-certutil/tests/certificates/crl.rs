@@ -149,3 +149,19 @@ fn doctor_reports_a_cut_serial_number() {
     assert_eq!(host.doctor().exit, Some(0));
     assert!(is_listed_as_revoked(&host));
 }
+
+#[test]
+fn cut_serial_in_a_backup_is_not_a_revocation() {
+    let Some((host, _)) = enrolled() else {
+        return;
+    };
+    set_list(&host, &["9999", &(1_u128 << 126).to_string()]);
+    host.tool_ok(&["backup", BACKUP]);
+    set_list(&host, &["9999"]);
+    let restored = host.run_ok(OURS.server, &["--restore", BACKUP]);
+    for part in ["lists of crlutil: 1\n", "No certificates were changed"] {
+        assert!(restored.contains(part), "{restored}");
+    }
+    assert_eq!(host.doctor().exit, Some(0));
+    host.tool_ok(&["backup", BACKUP, "--yes"]);
+}

@@ -87,7 +87,8 @@ fn revocations(dir: &Path, entries: &mut [Entry]) -> Result<Vec<String>, CertErr
             lines.push(format!("the certificate with fingerprint {fingerprint}"));
         }
     }
-    match read_crls(dir)?.entries() {
+    let crls = read_crls(dir)?;
+    match crls.entries() - crls.cut_entries() {
         0 => {}
         count => lines.push(format!("serial numbers in the lists of crlutil: {count}")),
     }

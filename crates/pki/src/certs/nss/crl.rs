@@ -51,30 +51,32 @@ impl Crls {
     /// Returns the number of entries with [`Self::CUT_SERIAL`], which revoke nothing.
     #[must_use]
     pub fn cut_entries(&self) -> usize {
-        let is_cut = |entry: &&X509RevokedRef| {
-            let serial = entry.serial_number().to_bn();
-            serial.is_ok_and(|serial| serial.to_vec() == Self::CUT_SERIAL.to_be_bytes())
-        };
         let entries = self.0.iter().filter_map(|list| list.get_revoked());
-        entries.flatten().filter(is_cut).count()
+        entries.flatten().filter(|entry| is_cut(entry)).count()
     }
 
-    /// Returns the number of entries that `other` does not have.
+    /// Returns the number of revocations that `other` does not have.
     #[must_use]
     pub fn missing_from(&self, other: &Self) -> usize {
         self.0.iter().map(|list| other.lacks(list)).sum()
     }
 
-    /// Returns the number of entries of `list` that these lists do not have.
+    /// Returns the number of revocations in `list` that these lists do not have. An entry with
+    /// [`Self::CUT_SERIAL`] is not a revocation, and `doctor` tells the administrator to delete it.
     fn lacks(&self, list: &X509Crl) -> usize {
+        let missing = self.missing_entries(list);
+        missing.iter().filter(|entry| !is_cut(entry)).count()
+    }
+
+    fn missing_entries<'a>(&self, list: &'a X509Crl) -> Vec<&'a X509RevokedRef> {
         let has = |serial| {
             self.of_same_issuer(list)
                 .any(|own| !matches!(own.get_by_serial(serial), CrlStatus::NotRevoked))
         };
         // A search sorts the entries of a list, so they are collected first.
-        let entries: Vec<_> = list.get_revoked().into_iter().flatten().collect();
-        let serials = entries.into_iter().map(X509RevokedRef::serial_number);
-        serials.filter(|serial| !has(serial)).count()
+        let mut entries: Vec<_> = list.get_revoked().into_iter().flatten().collect();
+        entries.retain(|&entry| !has(entry.serial_number()));
+        entries
     }
 
     fn of_same_issuer(&self, list: &X509Crl) -> impl Iterator<Item = &Arc<X509Crl>> {
@@ -88,11 +90,17 @@ impl Crls {
     /// only add entries.
     #[must_use]
     pub fn extensions_in(&self, other: &Self) -> Self {
-        let extends = |list: &&Arc<X509Crl>| {
-            self.lacks(list) > 0 && self.of_same_issuer(list).all(|own| other.lacks(own) == 0)
-        };
+        // A cut entry must stay, because it is the only sign of a revocation that has failed.
+        let is_kept = |own: &Arc<X509Crl>| other.missing_entries(own).is_empty();
+        let extends =
+            |list: &&Arc<X509Crl>| self.lacks(list) > 0 && self.of_same_issuer(list).all(is_kept);
         Self(other.0.iter().filter(extends).cloned().collect())
     }
+}
+
+fn is_cut(entry: &X509RevokedRef) -> bool {
+    let serial = entry.serial_number().to_bn();
+    serial.is_ok_and(|serial| serial.to_vec() == Crls::CUT_SERIAL.to_be_bytes())
 }
 
 impl fmt::Debug for Crls {
