@@ -183,6 +183,7 @@ life_further_arbiter() {
     container_serves
     check "with the CA of the first" daemon_on server2 \
         'tar -xOf /root/give/qnetd.tar qnetd-cacert.crt | cmp - root/data/qnetd/nssdb/qnetd-cacert.crt'
+    check "its log warns about later revocations" on server2 "$engine logs qnetd 2>&1 | grep 'are undone'"
 }
 
 life_removal() {
