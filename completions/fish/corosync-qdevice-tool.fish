@@ -66,8 +66,11 @@ complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcomm
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand explain" -s p -l socket -d 'Path to the daemon\'s local socket' -r -F
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand explain" -l json -d 'Print JSON'
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand explain" -s h -l help -d 'Show this help'
-complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand history" -l since -d 'Omit older events. Examples: 12h, 7d, 03:00, yesterday, 2027-01-05' -r
+complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand history" -l since -d 'Omit what ended earlier. Examples: 12h, "1 hour ago", 03:00, today, 2027-01-05' -r
+complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand history" -l until -d 'Omit what began later' -r
+complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand history" -s n -d 'Show only this many of the latest entries' -r
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand history" -s p -l socket -d 'Path to the daemon\'s local socket' -r -F
+complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand history" -l events -d 'List every event instead of the incidents'
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand history" -l table -d 'Instead, show the running daemon\'s latest decisions as a table'
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand history" -l json -d 'Print JSON'
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand history" -s h -l help -d 'Show this help'

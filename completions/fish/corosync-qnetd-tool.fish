@@ -82,8 +82,11 @@ complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand 
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand explain" -l json -d 'Print JSON'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand explain" -s h -l help -d 'Show this help'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand history" -s c -r -f -a "(_corosync_qnetd_tool_clusters)"
-complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand history" -l since -d 'Omit older events. Examples: 12h, 7d, 03:00, yesterday, 2027-01-05' -r
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand history" -l since -d 'Omit what ended earlier. Examples: 12h, "1 hour ago", 03:00, today, 2027-01-05' -r
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand history" -l until -d 'Omit what began later' -r
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand history" -s n -d 'Show only this many of the latest entries' -r
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand history" -s p -l socket -d 'Path to the daemon\'s local socket' -r -F
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand history" -l events -d 'List every event instead of the incidents'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand history" -l table -d 'Instead, show the running daemon\'s latest decisions as a table'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand history" -l json -d 'Print JSON'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand history" -s h -l help -d 'Show this help'

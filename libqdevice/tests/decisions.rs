@@ -12,8 +12,8 @@
 )]
 
 use libqdevice::base::{
-    AboutNode, Algorithm, Heuristics, KeepActivePartition, Millis, NodeId, NodeList, Quorate,
-    RingId, TieBreaker, Time, Vote,
+    Algorithm, Heuristics, KeepActivePartition, Millis, NodeId, NodeList, Quorate, RingId,
+    TieBreaker, Time, Vote,
 };
 use libqdevice::server::{Action, Event, Notice, PeerId, Server, ServerConfig};
 use libqdevice::vote::Finding;
@@ -304,8 +304,7 @@ impl Table {
                 nodes,
                 heuristics,
                 lease,
-                about: AboutNode::default(),
-                ring_time: None,
+                ..NodeListReport::default()
             })
         })
     }

@@ -41,7 +41,10 @@ pub(crate) fn history(context: &Context, options: HistoryOptions) -> Exit {
     let daemon = Source::at(&socket);
     let settings: QdeviceSettings = DaemonOptions::of(daemon, "corosync-qdevice").settings();
     let file = HistoryFile::beside(&settings.server_file, events::Source::Qdevice);
-    let mut timeline = Timeline::read(file.as_ref(), |head| Some(head.at_ms) >= options.since);
+    let mut timeline = match Timeline::read(file.as_ref(), None, options) {
+        Ok(timeline) => timeline,
+        Err(fault) => return context.tool.failed(&fault),
+    };
     let report = match if_running(deadline::within(DAEMON_TIME, || status(daemon))) {
         Ok(report) => report,
         Err(fault) => return context.tool.failed(&fault),

@@ -35,7 +35,7 @@ impl<C: Corosync> Hub<'_, C> {
             }
             Some(_) | None => tell_of(level, &facts, &line),
         }
-        if !view.names_servers() || self.changes_state(notice) {
+        if self.event_publisher.builder().is_changed_by(notice, &view) {
             self.event_publisher
                 .publish(|builder, events| builder.note(notice, events));
         }
@@ -62,25 +62,6 @@ impl<C: Corosync> Hub<'_, C> {
                 .iter()
                 .all(|key| key.ends_with("host") || key.ends_with("more_hosts")),
             _ => false,
-        }
-    }
-
-    /// Whether a notice about one of several servers changes the published state of the node.
-    ///
-    /// The node counts as connected while it reaches more than half of its servers.
-    fn changes_state(&self, notice: &Notice) -> bool {
-        let was_connected = self.event_publisher.builder().is_connected();
-        let is_connected = self.node.view().reaches_majority();
-        let lost = matches!(
-            notice,
-            Notice::ConnectFailed(_) | Notice::Ended(_) | Notice::EndedAgain(_)
-        );
-        if matches!(notice, Notice::Connected { .. }) {
-            is_connected && !was_connected
-        } else if lost {
-            !is_connected
-        } else {
-            !matches!(notice, Notice::VoteChanged { .. })
         }
     }
 }

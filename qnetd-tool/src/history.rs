@@ -1,4 +1,4 @@
-//! The command `history`: the events of one cluster, or of all.
+//! The command `history`: the incidents and events of one cluster, or of all.
 
 use crate::reports;
 use libqdevice::report::{History, ServerReport};
@@ -24,19 +24,8 @@ pub(crate) fn run(
     }
     let (daemon, file) = (site.daemon(), site.history());
     let wanted = cluster.clone().map(|it| reports::name_of(it).to_string());
-    let mut has_events = false;
-    let mut timeline = Timeline::read(file.as_ref(), |head| {
-        let is_relevant = match (&wanted, &head.cluster) {
-            (None, _) => true,
-            (Some(wanted), Some(own)) => {
-                has_events |= wanted == own;
-                wanted == own
-            }
-            // The daemon's own events concern every cluster.
-            (Some(_), None) => head.event != "client-rejected",
-        };
-        is_relevant && Some(head.at_ms) >= options.since
-    });
+    let mut timeline = Timeline::read(file.as_ref(), wanted.as_deref(), options)?;
+    let has_events = timeline.has_cluster();
     let (status, decisions) = deadline::within(DAEMON_TIME, || ask(daemon, cluster))?;
     let is_readable = file.is_some_and(|file| File::open(file.path()).is_ok());
     let gap = status.as_ref().and_then(|it| it.history_gap.as_ref());

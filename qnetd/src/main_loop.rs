@@ -4,7 +4,7 @@ use crate::hub::SharedHub;
 use crate::identity::IdentityChange;
 use crate::keys::Keys;
 use crate::listener::Listener;
-use crate::state::{self, StateFile};
+use crate::state::StateFile;
 use libqdevice::server::{Action, Event, Notice};
 use qdevice_system::clock::{self, Alarm};
 use qdevice_system::disk_work;
@@ -112,8 +112,8 @@ impl MainLoop {
         let mut hub = hub.lock();
         // Save before the server disconnects the clients: until then they still hold their votes.
         // Without the id of this boot, the next start could not trust the file.
-        if let (Some(file), Some(boot_id)) = (state_file, state::boot_id()) {
-            file.save(&hub.server().memory(clock::now(), boot_id));
+        if let (Some(file), Some(boot_id)) = (state_file, clock::boot_id()) {
+            file.save(&hub.server().memory(clock::now(), boot_id.to_owned()));
         }
         hub.handle(Event::Shutdown);
         Ok(())

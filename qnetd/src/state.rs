@@ -104,11 +104,11 @@ impl StateFile {
         };
         fs::remove_file(path)
             .map_err(|error| format!("Can't delete {}: {}", path.display(), Numbered(&error)))?;
-        let Some(boot_id) = boot_id() else {
+        let Some(boot_id) = clock::boot_id() else {
             return Ok(None);
         };
         let memory = match last_run {
-            Some((_, at)) => memory.or_saved(&boot_id, at),
+            Some((_, at)) => memory.or_saved(boot_id, at),
             None => memory,
         };
         if memory.boot_id() != boot_id {
@@ -291,12 +291,6 @@ fn read_id(path: &Path) -> Result<Option<u64>, String> {
     }
 }
 
-/// Returns an id of the current boot of this machine. `None` if it is unknown.
-pub(crate) fn boot_id() -> Option<String> {
-    let text = fs::read_to_string("/proc/sys/kernel/random/boot_id").ok()?;
-    Some(text.trim().to_owned()).filter(|id| !id.is_empty())
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -353,7 +347,7 @@ mod tests {
     fn saved_state_is_used_once() {
         let dir = Dir::new();
         let file = dir.state_file();
-        file.save(&memory(boot_id().unwrap()));
+        file.save(&memory(clock::boot_id().unwrap().to_owned()));
         assert!(file.take(None).is_some());
         assert!(file.take(None).is_none());
         assert_eq!(fs::read_dir(dir.0.path()).unwrap().count(), 1);
@@ -385,7 +379,7 @@ mod tests {
             run("touch nssdb/cert9.db nssdb/key4.db && cp -a nssdb ../copy");
             let file = StateFile::new(&dir.settings(), TlsSupport::Supported).unwrap();
             thread::sleep(Duration::from_millis(20));
-            file.save(&memory(boot_id().unwrap()));
+            file.save(&memory(clock::boot_id().unwrap().to_owned()));
             thread::sleep(Duration::from_millis(20));
             run(command);
             assert_eq!(file.take(None).is_some(), is_kept, "{command}");
@@ -445,7 +439,8 @@ mod tests {
             assert!(fault.starts_with(&start), "{fault}");
             let kept = fault.rsplit('/').next().unwrap();
             assert_eq!(dir.read(kept), text);
-            dir.state_file().save(&memory(boot_id().unwrap()));
+            dir.state_file()
+                .save(&memory(clock::boot_id().unwrap().to_owned()));
             assert_eq!(dir.read(kept), text);
             assert!(dir.state_file().take(None).is_some());
         }

@@ -249,7 +249,7 @@ death_after_flaps() {
         sleep 15
     done
     for name in server node1; do
-        check "$name has said how long a flap lasted" mailbox_has $name 'The problem began at .* UTC and lasted'
+        check "$name has said how long a flap lasted" mailbox_has $name 'The problem began at .* and lasted'
         check "and has announced the limit" mailbox_has $name 'only mailed after one hour'
     done
     forget_news
@@ -270,7 +270,7 @@ survivors_say() { last_mail_says server "$1" && last_mail_says node1 "$1"; }
 # began_soon_after MACHINE SECONDS: the problem in its last mail began within 30 s of this time.
 began_soon_after() {
     local began
-    began=$(mailbox "$1" | sed -n 's/^The problem began at \([0-9: -]* UTC\).*/\1/p' | tail -n 1)
+    began=$(mailbox "$1" | sed -n 's/^The problem began at \([0-9-]* [0-9:]* [UTC0-9+-]*\).*/\1/p' | tail -n 1)
     echo "$began"
     [ -n "$began" ] && began=$(date -d "$began" +%s) && [ "$began" -ge "$2" ] && [ "$began" -le $(($2 + 30)) ]
 }

@@ -1,28 +1,43 @@
-//! The command `history`: the events in a daemon's history file, which needs no running daemon.
+//! The command `history`: the incidents and events in a daemon's history file, which needs no
+//! running daemon.
 
 use crate::table::Layout;
 use crate::tool::{Exit, print, print_json};
 use crate::{since, words};
+use jiff::Timestamp;
+use jiff::tz::TimeZone;
 use libqdevice::base::{Millis, escape_controls};
 use libqdevice::report::{HistoryGap, Moment};
+use qdevice_health::events::MISSED;
+use qdevice_health::incidents::{Entry, Item};
 use qdevice_system::answer::Failed;
-use qdevice_system::history::{self, Head, HistoryFile, MISSED};
+use qdevice_system::history::{self, Excerpt, HistoryFile, Query};
 use qdevice_system::os_error::Plain;
 use qdevice_system::{Format, clock};
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 use serde_json::value::RawValue;
 use std::io::ErrorKind;
+use std::num::NonZeroUsize;
 
 /// Time for which the command waits for a daemon that does not respond.
 pub const DAEMON_TIME: Millis = Millis(3_000);
 
 #[derive(Debug, Clone, Copy, clap::Args)]
 pub struct HistoryOptions {
-    /// Omit older events. Examples: 12h, 7d, 03:00, yesterday, 2027-01-05
-    #[arg(long, value_name = "TIME", value_parser = parse_since)]
-    pub since: Option<Moment>,
+    /// Omit what ended earlier. Examples: 12h, "1 hour ago", 03:00, today, 2027-01-05
+    #[arg(long, value_name = "TIME", value_parser = parse_since, allow_hyphen_values = true)]
+    since: Option<Moment>,
+    /// Omit what began later
+    #[arg(long, value_name = "TIME", value_parser = parse_time, allow_hyphen_values = true)]
+    until: Option<Moment>,
+    /// Show only this many of the latest entries
+    #[arg(short = 'n', value_name = "NUMBER")]
+    limit: Option<NonZeroUsize>,
+    /// List every event instead of the incidents
+    #[arg(long)]
+    events: bool,
     /// Instead, show the running daemon's latest decisions as a table
-    #[arg(long, conflicts_with = "since")]
+    #[arg(long, conflicts_with_all = ["since", "until", "limit", "events"])]
     table: bool,
 }
 
@@ -36,8 +51,18 @@ impl HistoryOptions {
     }
 }
 
+fn parse_time(text: &str) -> Result<Moment, String> {
+    let now = Timestamp::from_millisecond(clock::wall_now().timestamp_millis());
+    let now = now.map_err(|error| error.to_string())?;
+    since::parse(text, &now.to_zoned_datetime(TimeZone::system()))
+}
+
 fn parse_since(text: &str) -> Result<Moment, String> {
-    since::parse(text, &clock::wall_now())
+    let since = parse_time(text)?;
+    if since.0 > clock::wall_millis() {
+        return Err("This time is in the future".to_owned());
+    }
+    Ok(since)
 }
 
 /// Returns the report of a daemon that responds. Fails only for the C version, which keeps no
@@ -49,45 +74,52 @@ pub fn if_running<T>(reply: Result<T, Failed>) -> Result<Option<T>, Failed> {
     }
 }
 
-/// Selected events, oldest first.
-#[derive(Debug, Default)]
+/// The selected part of a history.
+#[derive(Debug)]
 pub struct Timeline {
-    events: Vec<Box<RawValue>>,
+    excerpt: Excerpt,
+    options: HistoryOptions,
     is_unreadable: bool,
-}
-
-/// The fields of an event that the text shows.
-#[derive(Debug, Deserialize)]
-struct Shown {
-    at_ms: Moment,
-    event: String,
-    #[serde(default)]
-    sentence: String,
 }
 
 /// Output of `history --json`.
 #[derive(Serialize)]
 struct Report<'a, T> {
     #[serde(flatten)]
-    report: T,
-    events: &'a [Box<RawValue>],
+    of_daemon: T,
+    events: Vec<&'a RawValue>,
 }
 
 impl Timeline {
-    /// Reads the events that `is_wanted` selects. If the file cannot be read, a gap says why.
-    pub fn read(file: Option<&HistoryFile>, mut is_wanted: impl FnMut(&Head<'_>) -> bool) -> Self {
-        let mut timeline = Self::default();
+    /// Reads the history of one cluster or of all. If the file cannot be read, a gap says why.
+    pub fn read(
+        file: Option<&HistoryFile>,
+        cluster: Option<&str>,
+        options: HistoryOptions,
+    ) -> Result<Self, Failed> {
+        if options.until.is_some() && options.until < options.since {
+            let text = "The time of --until is before that of --since. Swap them, or add dates\n";
+            return Err(Failed::Refused(text.to_owned()));
+        }
+        let mut timeline = Self {
+            excerpt: Excerpt::default(),
+            options,
+            is_unreadable: false,
+        };
         let Some(file) = file else {
             timeline.add_gap("The daemon keeps no history, because its state file is disabled");
-            return timeline;
+            return Ok(timeline);
         };
-        let read = file.read(|head, line| {
-            if is_wanted(head) {
-                timeline.events.extend(serde_json::from_slice(line));
-            }
-        });
-        match read {
-            Err(error) if error.kind() != ErrorKind::NotFound => {
+        let query = Query {
+            cluster,
+            since: options.since,
+            until: options.until,
+            limit: options.limit.map(NonZeroUsize::get),
+        };
+        match file.search(query) {
+            Ok(excerpt) => timeline.excerpt = excerpt,
+            Err(error) if error.kind() == ErrorKind::NotFound => {}
+            Err(error) => {
                 timeline.is_unreadable = true;
                 let reason = format!("Cannot read {}: {}", file.path().display(), Plain(&error));
                 if error.kind() == ErrorKind::PermissionDenied {
@@ -96,9 +128,13 @@ impl Timeline {
                     timeline.add_gap(&reason);
                 }
             }
-            Ok(()) | Err(_) => {}
         }
-        timeline
+        Ok(timeline)
+    }
+
+    /// Whether the file may have any event of the wanted cluster, at whatever time.
+    pub const fn has_cluster(&self) -> bool {
+        self.excerpt.has_cluster
     }
 
     /// Adds the gap that the running daemon reports.
@@ -110,12 +146,13 @@ impl Timeline {
 
     fn add_gap(&mut self, sentence: &str) {
         let line = history::gap_line(Moment(clock::wall_millis()), None, sentence);
-        self.events.extend(serde_json::from_str(&line));
+        let note = serde_json::from_str(&line).map(Item::Note);
+        self.excerpt.items.extend(note);
+        self.excerpt.events.push(line);
     }
 
-    /// Prints the events. In JSON, they are added to the daemon's `report`, if there is one.
+    /// Prints the history. In JSON, it is added to the daemon's `report`, if there is one.
     pub fn print(&self, format: Format, report: Option<impl Serialize>) -> Exit {
-        let events = &self.events;
         match (format, report) {
             // In JSON, the daemon's report is still of use.
             (Format::Text, _) if self.is_unreadable => {
@@ -123,28 +160,48 @@ impl Timeline {
                 Exit::Refused
             }
             (Format::Text, _) => print(&self.text()),
-            (Format::Json, Some(report)) => print_json(&Report { report, events }),
-            (Format::Json, None) => {
-                let report = clock::heading("history");
-                print_json(&Report { report, events })
-            }
+            (Format::Json, Some(report)) => print_json(&self.added_to(report)),
+            (Format::Json, None) => print_json(&self.added_to(clock::heading("history"))),
+        }
+    }
+
+    fn added_to<T>(&self, report: T) -> Report<'_, T> {
+        let events = self.excerpt.events.iter();
+        Report {
+            of_daemon: report,
+            events: events
+                .filter_map(|line| serde_json::from_str(line).ok())
+                .collect(),
         }
     }
 
     fn text(&self) -> String {
-        if self.events.is_empty() {
+        let Excerpt { items, events, .. } = &self.excerpt;
+        if events.is_empty() && (self.options.events || items.is_empty()) {
             return "The history has no events for this time.\n".to_owned();
         }
-        let events = self.events.iter();
-        let shown = events.filter_map(|event| serde_json::from_str::<Shown>(event.get()).ok());
-        shown.map(|event| event.line()).collect()
+        if self.options.events {
+            let events = events
+                .iter()
+                .filter_map(|line| serde_json::from_str(line).ok());
+            return events
+                .map(|event: Entry| line(&words::local(event.at_ms), &event))
+                .collect();
+        }
+        if items.is_empty() {
+            return "The history has no incidents for this time. Add --events to see its events.\n"
+                .to_owned();
+        }
+        let text = |item: &Item| match item {
+            Item::Incident(incident) => incident.paragraph(clock::time_text) + "\n",
+            Item::Note(event) => line(&clock::time_text(event.at_ms), event),
+        };
+        items.iter().map(text).collect()
     }
 }
 
-impl Shown {
-    fn line(&self) -> String {
-        let label = if self.event == MISSED { "GAP: " } else { "" };
-        let sentence = escape_controls(self.sentence.replace('\n', " ").into());
-        format!("{} {label}{sentence}\n", words::local(self.at_ms))
-    }
+fn line(time: &str, event: &Entry) -> String {
+    let label = if event.event == MISSED { "GAP: " } else { "" };
+    let sentence = escape_controls(event.sentence.replace('\n', " ").into());
+    format!("{time} {label}{sentence}\n")
 }

@@ -4,6 +4,7 @@ use std::net::Ipv4Addr;
 
 pub use libqdevice::base::phrases::{nodes, sentence, verb};
 pub use qdevice_health::explanation::{finding, tie_breaker, trigger};
+pub use qdevice_system::clock::precise_time_text as local;
 
 /// Formats the cell of a node in a table: `1 db1`. Omits the domain, because tables are narrow.
 pub fn cell(id: NodeId, name: Option<&NodeName>) -> String {
@@ -66,14 +67,6 @@ pub const fn heuristics(heuristics: Heuristics) -> &'static str {
         Heuristics::Pass => "heuristics passed",
         Heuristics::Fail => "heuristics failed",
     }
-}
-
-/// Formats a time in the local time zone: `2026-11-25 12:03:04.125`.
-pub fn local(at: Moment) -> String {
-    let millis = i64::try_from(at.0).unwrap_or(i64::MAX);
-    let moment = chrono::DateTime::from_timestamp_millis(millis).unwrap_or_default();
-    let local = moment.with_timezone(&chrono::Local);
-    local.format("%Y-%m-%d %H:%M:%S%.3f").to_string()
 }
 
 /// Formats the time since a moment: `0.4s`, `12s`, `5m`, `3h`, `9d`.

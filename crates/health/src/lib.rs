@@ -1,5 +1,5 @@
 //! Everything that the programs conclude from a report, and the words for it: diagnoses, fixes, the
-//! forecast, events, alarms and emails.
+//! forecast, events, alarms, emails and incidents.
 //!
 //! This crate is pure, and no vote depends on it. Start reading at [`judgement`].
 #![forbid(unsafe_code)]
@@ -9,10 +9,12 @@ pub mod events;
 pub mod explanation;
 pub mod fix;
 pub mod forecast;
+pub mod incidents;
 pub mod judgement;
 mod notice;
 mod problem;
 pub mod remedy;
+pub mod times;
 
 pub use notice::WithFix;
 pub use problem::Problem;

@@ -11,8 +11,9 @@ use rustix::time::{
     timerfd_create, timerfd_settime,
 };
 use std::os::fd::OwnedFd;
+use std::sync::LazyLock;
 use std::time::SystemTime;
-use std::{future, io};
+use std::{fs, future, io};
 use tokio::io::unix::AsyncFd;
 
 /// Returns the time since boot, including suspend.
@@ -41,6 +42,34 @@ pub fn wall_now() -> DateTime<Local> {
 /// Returns the milliseconds since 1970.
 pub fn wall_millis() -> u64 {
     Utc::now().timestamp_millis().unsigned_abs()
+}
+
+/// Formats a moment for people, in local time with its zone: `2026-11-25 12:03:04 +0100`, or
+/// `2026-11-25 11:03:04 UTC`.
+pub fn time_text(at: Moment) -> String {
+    with_zone(at, "%Y-%m-%d %H:%M:%S")
+}
+
+/// Formats a moment like [`time_text`], but with milliseconds.
+pub fn precise_time_text(at: Moment) -> String {
+    with_zone(at, "%Y-%m-%d %H:%M:%S%.3f")
+}
+
+fn with_zone(at: Moment, format: &str) -> String {
+    let millis = i64::try_from(at.0).unwrap_or(i64::MAX);
+    let moment = DateTime::from_timestamp_millis(millis).unwrap_or_default();
+    let local = moment.with_timezone(&Local);
+    if local.offset().local_minus_utc() == 0 {
+        return format!("{} UTC", local.format(format));
+    }
+    format!("{} {}", local.format(format), local.format("%z"))
+}
+
+/// Returns an id of the current boot of this machine. `None` if it is unknown.
+pub fn boot_id() -> Option<&'static str> {
+    static TEXT: LazyLock<io::Result<String>> =
+        LazyLock::new(|| fs::read_to_string("/proc/sys/kernel/random/boot_id"));
+    Some(TEXT.as_ref().ok()?.trim()).filter(|id| !id.is_empty())
 }
 
 /// Formats a past moment as local time, as the status texts do: `2026-11-23T14:00:05`.

@@ -1,6 +1,7 @@
 //! Basic types without decision logic: nodes, rings, votes, names, time.
 
 mod about_node;
+mod absence;
 mod algorithm;
 mod ballot;
 mod change;
@@ -35,6 +36,7 @@ pub mod vote_times;
 pub(crate) mod words;
 
 pub use about_node::AboutNode;
+pub use absence::{Absence, PastPeriod};
 pub use algorithm::Algorithm;
 pub use ballot::{Heuristics, Quorate, Vote};
 pub use change::Change;

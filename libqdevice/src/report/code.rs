@@ -190,6 +190,8 @@ words! {
         Unstable = "unstable";
         /// A cluster has used this arbiter, but none of its nodes is currently connected.
         ClusterLost = "cluster-lost";
+        /// The daemon cannot write its history.
+        History = "history";
         _ => Unknown;
     }
 }

@@ -11,8 +11,9 @@ use super::error::DecodeError;
 use super::option::{Body, Field, OptType};
 use super::tlv::{TooLong, Writer};
 use crate::base::{
-    AboutNode, Algorithm, ClusterName, Heuristics, KeepActivePartition, Millis, NodeId, NodeList,
-    NodeNames, NodeProfile, Quorate, RingId, TieBreaker, TlsSupport, Vote,
+    AboutNode, Absence, Algorithm, ClusterName, Diagnostic, Heuristics, KeepActivePartition,
+    Millis, NodeId, NodeList, NodeNames, NodeProfile, Quorate, RingId, TieBreaker, TlsSupport,
+    Vote,
 };
 
 /// Declares the messages: content, number and name.
@@ -322,6 +323,8 @@ content! {
         /// Time that corosync needs for a new ring after it has lost the token. Only in membership
         /// and quorum lists, for a server that supports leases.
         pub ring_time: Option<Millis> = RingTime,
+        /// Only in the first quorum list of a connection, and not for a C server.
+        pub absence: Diagnostic<Option<Absence>> = Absence,
     }
 }
 

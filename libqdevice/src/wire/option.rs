@@ -3,9 +3,9 @@
 use super::code::{NodeListKind, Numbered, numbered};
 use super::tlv::{Writer, split_option};
 use crate::base::{
-    AboutNode, ClusterName, Heuristics, KeepActivePartition, Millis, NodeId, NodeInfo, NodeList,
-    NodeName, NodeNames, NodeProfile, NodeState, Quorate, RingAddresses, RingId, TieBreaker,
-    TlsSupport, Vote,
+    AboutNode, Absence, ClusterName, Diagnostic, Heuristics, KeepActivePartition, Millis, NodeId,
+    NodeInfo, NodeList, NodeName, NodeNames, NodeProfile, NodeState, Quorate, RingAddresses,
+    RingId, TieBreaker, TlsSupport, Vote,
 };
 
 /// Declares the options, each with the type of its value.
@@ -66,6 +66,7 @@ options! {
     HasVerified = 0x8009: ();
     RingAddresses = 0x800a: RingAddresses;
     Version = 0x800b: NodeName;
+    Absence = 0x800c: Absence;
 }
 
 impl OptType {
@@ -241,6 +242,16 @@ impl<T: OptionValue> Field for Option<T> {
         if let Some(value) = self {
             value.encode(opt, writer);
         }
+    }
+}
+
+impl<T: Field> Field for Diagnostic<T> {
+    fn read(opt: OptType, body: &Body<'_>) -> Self {
+        Self::new(T::read(opt, body))
+    }
+
+    fn write(&self, opt: OptType, writer: &mut Writer) {
+        T::write(self, opt, writer);
     }
 }
 

@@ -4,8 +4,8 @@ use super::code::Numbered;
 use super::option::{DecodeFault, Field, OptType, OptionValue, Reader, Value};
 use super::tlv::Writer;
 use crate::base::{
-    ClusterName, Heuristics, Millis, NodeId, NodeInfo, NodeName, NodeState, RingAddresses, RingId,
-    TieBreaker,
+    Absence, ClusterName, Heuristics, Millis, NodeId, NodeInfo, NodeName, NodeState, PastPeriod,
+    RingAddresses, RingId, TieBreaker,
 };
 
 impl OptionValue for () {
@@ -227,5 +227,92 @@ impl OptionValue for RingAddresses {
 
     fn encode(&self, opt: OptType, writer: &mut Writer) {
         writer.option(opt.number(), &[self.as_str().as_bytes()]);
+    }
+}
+
+/// Pairs of 64-bit numbers: the known time and the last contact, then the start and the end of each
+/// period. The second number of a pair is [`NO_TIME`] if it is missing.
+impl OptionValue for Absence {
+    fn decode(value: Value<'_>) -> Result<Self, DecodeFault> {
+        let mut pairs = Vec::new();
+        for bytes in value.bytes.chunks(16).take(1 + Self::MAX_PERIODS) {
+            let (first, bytes) = Value { bytes, ..value }.split()?;
+            let second = u64::decode(Value { bytes, ..value })?;
+            pairs.push((
+                u64::from_be_bytes(*first),
+                (second != NO_TIME).then_some(second),
+            ));
+        }
+        let (&(known_ago_ms, lost_ago_ms), periods) =
+            pairs.split_first().ok_or(value.wrong_length())?;
+        let periods = periods
+            .iter()
+            .map(|&(began_ago_ms, ended_ago_ms)| PastPeriod {
+                began_ago_ms,
+                ended_ago_ms,
+            });
+        Ok(Self {
+            lost_ago_ms,
+            known_ago_ms,
+            without_quorum: periods.collect(),
+        })
+    }
+
+    fn encode(&self, opt: OptType, writer: &mut Writer) {
+        let periods = self.without_quorum.iter();
+        let bytes: Vec<u8> = [(self.known_ago_ms, self.lost_ago_ms)]
+            .into_iter()
+            .chain(periods.map(|period| (period.began_ago_ms, period.ended_ago_ms)))
+            .flat_map(|(first, second)| [first, second.unwrap_or(NO_TIME)])
+            .flat_map(u64::to_be_bytes)
+            .collect();
+        writer.option(opt.number(), &[&bytes]);
+    }
+}
+
+const NO_TIME: u64 = u64::MAX;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::base::Diagnostic;
+    use crate::wire::{Message, MsgType, NodeListReport, decode};
+
+    /// The property tests cannot see this option, because `Eq` ignores it.
+    #[test]
+    fn absence_survives_the_wire() {
+        let period = |ended_ago_ms| PastPeriod {
+            began_ago_ms: 1 << 40,
+            ended_ago_ms,
+        };
+        for lost_ago_ms in [None, Some(0), Some(7)] {
+            let absence = Some(Absence {
+                lost_ago_ms,
+                known_ago_ms: 5,
+                without_quorum: vec![period(Some(3)), period(None)],
+            });
+            let message = Message::NodeList(NodeListReport {
+                absence: Diagnostic::new(absence.clone()),
+                ..NodeListReport::default()
+            });
+            let bytes = message.encode(1_000).unwrap();
+            let Ok(Message::NodeList(list)) = decode(MsgType::NodeList, &bytes[6..]) else {
+                panic!("cannot decode {bytes:?}");
+            };
+            assert_eq!(*list.absence, absence);
+        }
+    }
+
+    #[test]
+    fn absence_needs_whole_pairs_and_is_limited() {
+        let opt = OptType::Absence;
+        let periods = |length| {
+            let bytes = &vec![0; length];
+            Absence::decode(Value { opt, bytes }).map(|it| it.without_quorum.len())
+        };
+        for length in [0, 8, 17, 31] {
+            assert_eq!(periods(length), Err(DecodeFault::WrongLength(opt)));
+        }
+        assert_eq!(periods(16_000), Ok(Absence::MAX_PERIODS));
     }
 }

@@ -254,6 +254,8 @@ fn test_files(situation: &Situation, socket: &Path) -> Vec<Finding> {
             crate::command_line::NAME,
             socket,
         ));
+        let daemon = qdevice_health::events::Source::Qdevice;
+        findings.extend(doctor::check_history(daemon, &settings.server_file, socket));
     }
     findings.extend(daemon_options::check_option_files("/etc".as_ref(), DAEMON));
     findings

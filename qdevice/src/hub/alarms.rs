@@ -16,11 +16,8 @@ use tokio::time::{Instant, sleep_until, timeout};
 
 impl<C: Corosync> Hub<'_, C> {
     pub(super) fn report_unplanned_restart(&mut self) {
-        if self.event_publisher.is_unplanned_restart() {
-            let event = self
-                .event_publisher
-                .builder()
-                .of_node(EventKind::UnplannedRestart);
+        if let Some(event) = self.event_publisher.unplanned_restart() {
+            let event = self.event_publisher.builder().of_node(event);
             tell!(Notice, "{event}");
             self.event_publisher.publish_one(event);
         }
@@ -68,6 +65,7 @@ impl<C: Corosync> Hub<'_, C> {
     }
 
     pub(super) fn send_and_store_alarms(&mut self) {
+        self.event_publisher.history_mut().watch_clock();
         self.send_mail();
         let has_new_mail = self.event_publisher.outbox_mut().take_changed();
         if self.node_health().take_changed() || has_new_mail {
@@ -80,15 +78,16 @@ impl<C: Corosync> Hub<'_, C> {
         let due_at = self.event_publisher.outbox().next_deadline();
         if due_at.is_some_and(|at| at <= now) {
             let report = ipc::report(self.state());
+            let history = self.event_publisher.history().file().cloned();
             let (outbox, builder) = self.event_publisher.outbox_and_builder();
             self.hooks
-                .send_mail(outbox, || builder.troubles(now, report));
+                .send_mail(outbox, history, || builder.troubles(now, report));
         }
     }
 
     fn store_alarms(&mut self) {
         if let Some(problems) = self.node_health().stored() {
-            let stored = self.event_publisher.outbox().stored(clock::now(), problems);
+            let stored = self.event_publisher.stored(problems);
             self.health_file.save(if self.is_stopping {
                 stored.stopped()
             } else {

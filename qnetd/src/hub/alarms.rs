@@ -7,7 +7,7 @@ use libqdevice::base::{ClusterName, Millis, Time};
 use libqdevice::report::Moment;
 use libqdevice::server::QnetdSettings;
 use qdevice_health::events::{
-    ClusterHealth, Delivery, Event, EventKind, KnownClusters, StoredAlarms, UnknownCluster,
+    ClusterHealth, Delivery, KnownClusters, StoredAlarms, UnknownCluster,
 };
 use qdevice_system::background_file::{BackgroundFile, HEALTH};
 use qdevice_system::ipc::Reply;
@@ -27,8 +27,7 @@ impl Hub {
             self.health = ClusterHealth::restored(now, clock::wall_moment(now), known);
             self.is_health_unsaved = true;
         }
-        if self.event_publisher.is_unplanned_restart() {
-            let event = Event::from(EventKind::UnplannedRestart);
+        if let Some(event) = self.event_publisher.unplanned_restart() {
             tell!(Notice, "{event}");
             self.event_publisher.publish_one(event);
         }
@@ -39,7 +38,7 @@ impl Hub {
     fn stored_alarms(&self) -> StoredAlarms<KnownClusters> {
         let now = clock::now();
         let known = self.health.known(now, clock::wall_moment(now));
-        self.event_publisher.outbox().stored(now, known)
+        self.event_publisher.stored(known)
     }
 
     /// Returns when to write the health file, so that a burst of changes costs one write.
@@ -87,7 +86,9 @@ impl Hub {
                 event_publisher::publish_health(publisher, event);
             }
         }
-        hooks.send_mail(publisher.outbox_mut(), || {
+        publisher.history_mut().watch_clock();
+        let history = publisher.history().file().cloned();
+        hooks.send_mail(publisher.outbox_mut(), history, || {
             self.health.troubles(now, report_of)
         });
         self.is_health_unsaved |= publisher.outbox_mut().take_changed();
@@ -140,7 +141,7 @@ mod tests {
     use super::*;
     use crate::event_publisher::EventPublisher;
     use libqdevice::server::{Server, ServerConfig};
-    use qdevice_health::events::{RejectionLimit, Source};
+    use qdevice_health::events::{Event, EventKind, RejectionLimit, Source};
     use qdevice_system::notify::hooks::{self, HookOptions};
     use std::time::Duration;
 

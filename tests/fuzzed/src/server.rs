@@ -382,5 +382,6 @@ fn node_list(seq: Option<u32>, input: &mut Unstructured<'_>) -> Result<NodeListR
         lease: LeaseUpdate::from_number(input.int_in_range(0..=7)?),
         // Takes no bytes of its own, so that stored inputs keep their meaning.
         ring_time: seq.map(|number| Millis(number.saturating_mul(1_000))),
+        ..NodeListReport::default()
     })
 }

@@ -68,7 +68,7 @@ rebuilt_arbiter() {
     soon "forget removes the cluster" has_states 'waiting enrolled'
     step server 'corosync-qnetd-tool token trial'
     step server 'systemctl stop corosync-qnetd'
-    check "the history needs no daemon" finds server 'corosync-qnetd-tool history trial' 'node1 of cluster trial'
+    check "the history needs no daemon" finds server 'corosync-qnetd-tool history trial --events' 'node1 of cluster trial'
     unusable_options
     lan_down
 }

@@ -13,10 +13,12 @@ use libqdevice::wire::{Init, Message, NodeListKind, NodeListReport, PreInit};
 use qdevice_admin::{ArbiterSite, Env, ServerCertificates};
 use qdevice_health::checks::worst;
 use qdevice_health::events::{
-    ClusterHealth, Delivery, Errand, KnownClusters, NodeProblems, Outbox, Source, StoredAlarms,
+    ClusterHealth, Delivery, Errand, KnownClusters, MISSED, NodeProblems, Outbox, Source,
+    StoredAlarms,
 };
+use qdevice_health::incidents::Item;
 use qdevice_pki::certs::{JoinToken, OpenTokens, Side, read_deny_list};
-use qdevice_system::history::{HistoryFile, MISSED};
+use qdevice_system::history::{HistoryFile, Query};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -202,7 +204,7 @@ fn assert_mail_is_kept<T: Serialize + DeserializeOwned + PartialEq + Debug>(text
     assert_eq!(StoredAlarms::<T>::from_text(&rewritten).unwrap(), stored);
 
     let (now, wall) = (Time::default(), Moment(0));
-    let mut outbox = Outbox::new(Source::Qnetd, now, wall);
+    let mut outbox = Outbox::new(Source::Qnetd, now, wall, |at| at.0.to_string());
     outbox.restore(now, stored);
     let health = ClusterHealth::default();
     let troubles = || health.troubles(now, |_| None);
@@ -351,6 +353,15 @@ fn every_line_of_a_history_is_read() {
                 .unwrap();
             let lines = read(release, &format!("{name}.history")).lines().count();
             assert_eq!(events, lines - 1, "{release}: {name}");
+            let excerpt = file.search(Query::default()).unwrap();
+            assert_eq!(excerpt.events.len(), events, "{release}: {name}");
+            let is_restart = |item: &Item| match item {
+                Item::Incident(incident) => incident
+                    .paragraph(|at| at.0.to_string())
+                    .contains("was stopped cleanly"),
+                Item::Note(_) => false,
+            };
+            assert!(excerpt.items.iter().any(is_restart), "{release}: {name}");
         }
     }
 }

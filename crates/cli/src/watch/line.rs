@@ -38,7 +38,7 @@ impl Write for Lines<'_> {
 
 /// Formats a JSON event as one line; `None` if the text is not an event.
 ///
-/// `2026-11-25 12:03:04.125 vote-changed cluster=K node=2 old=ack new=nack reason=tie-breaker`
+/// `2026-11-25 12:03:04.125 UTC vote-changed cluster=K node=2 old=ack new=nack reason=tie-breaker`
 pub(super) fn event(text: &str) -> Option<String> {
     let Value::Object(mut event) = serde_json::from_str(text).ok()? else {
         return None;
@@ -110,7 +110,9 @@ mod tests {
              \"new\":\"nack\",\"ring\":{\"node\":1,\"seq\":28},\"reason\":\"tie-breaker\",\
              \"winners\":[1,3]}";
         let line = event(text).unwrap();
-        let behind = line.get("2023-11-14 22:13:20.123".len()..).unwrap();
+        let behind = line
+            .strip_prefix(&words::local(Moment(1_700_000_000_123)))
+            .unwrap();
         assert_eq!(
             behind,
             " vote-changed cluster=\"K \\u001b\" node=2 old=ack new=nack reason=tie-breaker \

@@ -4,8 +4,9 @@ use libqdevice::base::{
     Change, ClusterName, Heuristics, NodeId, NodeList, NodeNames, Quorate, RingId, ServerLoss,
     Time, Vote, VoteReason,
 };
-use libqdevice::client::Notice;
+use libqdevice::client::{Notice, Reason, View};
 use libqdevice::report::{DeviceReport, ForcedEnd, ForcedState, HealthLevel};
+use libqdevice::wire::ReplyErrorCode;
 use std::mem::{replace, take};
 
 /// Converts notices of `corosync-qdevice` and notifications of corosync into events for D-Bus and
@@ -49,9 +50,24 @@ impl DeviceEventBuilder {
         self.names.update(names);
     }
 
-    /// Whether the node counts as connected.
-    pub const fn is_connected(&self) -> bool {
-        self.is_connected
+    /// Whether a notice changes the published state of the node, so that it needs a call of
+    /// [`note`](Self::note).
+    ///
+    /// A node with several servers counts as connected while it reaches more than half of them.
+    pub fn is_changed_by(&self, notice: &Notice, view: &View<'_>) -> bool {
+        let is_loss = matches!(
+            notice,
+            Notice::ConnectFailed(_) | Notice::Ended(_) | Notice::EndedAgain(_)
+        );
+        if !view.names_servers() {
+            true
+        } else if matches!(notice, Notice::Connected { .. }) {
+            view.reaches_majority() && !self.is_connected
+        } else if is_loss {
+            !view.reaches_majority()
+        } else {
+            !matches!(notice, Notice::VoteChanged { .. })
+        }
     }
 
     /// Handles a notice. Appends the resulting events to `out`.
@@ -68,7 +84,7 @@ impl DeviceEventBuilder {
                 self.ended(fault.loss(), fault.to_string(), out);
             }
             Notice::Ended(reason) | Notice::EndedAgain(reason) => {
-                self.ended(reason.loss(), reason.to_string(), out);
+                self.ended(reason.loss(), in_words(reason), out);
             }
             Notice::ForcePending(_) => self.force(ForcedState::Pending, None, out),
             Notice::ForceCast(ring) => {
@@ -256,10 +272,25 @@ impl DeviceEventBuilder {
     }
 }
 
+/// Describes the end of a connection. The log line has the number of an error instead, as in C.
+fn in_words(reason: &Reason) -> String {
+    let (Reason::InitRefused(code) | Reason::ServerError(code)) = reason else {
+        return reason.to_string();
+    };
+    let why = match ReplyErrorCode::from_number(*code) {
+        Some(code) => code.word().replace('-', " "),
+        None => "this version does not recognise the reason".to_owned(),
+    };
+    format!("{REJECTED}: {why}")
+}
+
+/// Start of the text of an event about a rejection.
+pub(crate) const REJECTED: &str = "The arbiter rejected this node";
+
 #[cfg(test)]
 mod tests {
     use super::*;
-    use libqdevice::client::{LinkFault, Reason};
+    use libqdevice::client::LinkFault;
 
     const RING: RingId = RingId::new(1, 8);
 
@@ -319,6 +350,15 @@ mod tests {
                 "Node 1 of cluster K is waiting for a decision, because the arbiter has not decided on the new membership yet",
                 "Node 1 of cluster K has the vote, because that is the arbiter's decision",
             ]
+        );
+    }
+
+    #[test]
+    fn rejection_is_given_in_words() {
+        let refusal = Notice::Ended(Reason::InitRefused(17));
+        assert_eq!(
+            events_of(&mut event_builder(), &[refusal]),
+            ["The arbiter is unavailable: The arbiter rejected this node: duplicate node id"]
         );
     }
 

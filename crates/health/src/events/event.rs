@@ -1,8 +1,8 @@
 use super::health::Course;
 use crate::Problem;
 use libqdevice::base::{
-    AboutNode, Algorithm, Change, ClusterName, NodeId, NodeName, NodeNames, Protection, RingId,
-    TieBreaker, Time,
+    AboutNode, Absence, Algorithm, Change, ClusterName, NodeId, NodeName, NodeNames, Protection,
+    RingId, TieBreaker, Time,
 };
 use serde::{Serialize, Serializer};
 use std::collections::BTreeSet;
@@ -158,12 +158,20 @@ pub enum EventKind {
     HealthReported,
     /// An administrator tests the hooks. Only they get this event.
     HookTest,
-    /// The daemon has started, and its previous process had not stopped cleanly.
+    /// The daemon has started, and its previous process had not stopped cleanly. The reason is a
+    /// [`Restart`], if the daemon can tell.
     UnplannedRestart,
     /// The daemon has started. Only the history has this event and the following ones.
     DaemonStarted { version: &'static str },
     /// The daemon has been told to stop.
     DaemonStopped,
+    /// The clock of the host has been set while the daemon was running.
+    ClockSet { step_ms: i64 },
+    /// A node has connected, and has told the server when it was without quorum meanwhile.
+    AbsenceReported(Box<Absence>),
+    /// The server withholds the vote while the event's node may still hold it. Without a node, it
+    /// waits for all nodes, because the cluster has used another server.
+    VoteWithheld { at_most_ms: Option<u64> },
     /// An administrator has requested a takeover.
     TakeOverRequested,
     /// A program on the arbiter host has signed a certificate, which the text describes.
@@ -178,6 +186,28 @@ pub enum EventKind {
     BackupCreated,
     /// An administrator has restored a backup, which the text describes.
     BackupRestored,
+}
+
+/// The extent of a restart after an unclean stop of a daemon.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Restart {
+    Host,
+    Daemon,
+}
+
+impl Restart {
+    /// Returns the reason in the event `unplanned-restart`.
+    pub const fn word(self) -> &'static str {
+        match self {
+            Self::Host => "host-rebooted",
+            Self::Daemon => "daemon-restarted",
+        }
+    }
+
+    pub(crate) fn of_word(word: Option<&str>) -> Option<Self> {
+        let mut all = [Self::Host, Self::Daemon].into_iter();
+        all.find(|restart| Some(restart.word()) == word)
+    }
 }
 
 impl From<EventKind> for Event {
@@ -208,6 +238,11 @@ impl EventKind {
             .as_str()
             .expect("serde writes the tag")
             .to_owned()
+    }
+
+    /// Whether this event of the server is only stored in the history.
+    pub const fn is_only_stored(&self) -> bool {
+        matches!(self, Self::AbsenceReported(_) | Self::VoteWithheld { .. })
     }
 
     /// Whether hooks run for this event. They do not run for reports of the membership, the

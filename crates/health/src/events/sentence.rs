@@ -1,8 +1,9 @@
 //! Descriptions of events as sentences, for hooks that send mail and for `watch`.
 
-use super::{Event, EventKind};
+use super::{Event, EventKind, Restart};
+use crate::times::duration;
 use libqdevice::base::phrases::{unmapped, with_port};
-use libqdevice::base::{Vote, VoteReason};
+use libqdevice::base::{Absence, Vote, VoteReason};
 use libqdevice::report::HealthLevel;
 use std::fmt;
 
@@ -51,7 +52,7 @@ impl fmt::Display for Event {
             }
             EventKind::PartitionChosen { names, .. } => write!(
                 f,
-                "Partition {} of cluster {cluster} gets the vote ({reason})",
+                "Partition {} of cluster {cluster} is chosen for the vote ({reason})",
                 names.join(", ")
             ),
             EventKind::ClusterAppeared { .. } => {
@@ -130,7 +131,33 @@ impl fmt::Display for Event {
             EventKind::HealthChanged | EventKind::HealthReported => {
                 write!(f, "Cluster {cluster}{}: {text}", level_text(new))
             }
-            EventKind::UnplannedRestart => f.write_str(UNPLANNED_RESTART),
+            EventKind::UnplannedRestart => write!(
+                f,
+                "This daemon has started again, but had not recorded a clean stop. {}, or the disk \
+                 may be full or read-only. Look for the cause in the logs, and check your services",
+                restart_text(Restart::of_word(self.reason))
+            ),
+            EventKind::ClockSet { step_ms } => write!(
+                f,
+                "The clock of this host has been set {} by {}",
+                if *step_ms < 0 { "back" } else { "forward" },
+                duration(step_ms.unsigned_abs())
+            ),
+            EventKind::AbsenceReported(absence) => write!(f, "{first} {}", absence_text(absence)),
+            EventKind::VoteWithheld {
+                at_most_ms: Some(millis),
+            } => write!(
+                f,
+                "The vote of cluster {cluster} is withheld for up to {}, because {} is \
+                 disconnected and may still hold it",
+                duration(*millis),
+                self.names.phrase(id)
+            ),
+            EventKind::VoteWithheld { at_most_ms: None } => write!(
+                f,
+                "The vote of cluster {cluster} is withheld until all nodes are connected, because \
+                 the cluster has used another arbiter"
+            ),
             EventKind::DaemonStarted { version } => {
                 write!(f, "This daemon has started (version {version})")
             }
@@ -150,9 +177,39 @@ impl fmt::Display for Event {
     }
 }
 
-const UNPLANNED_RESTART: &str = "This daemon has started again, but had not recorded a clean stop. Its host may have lost power or \
-    been fenced, the daemon or corosync may have exited unexpectedly, or the disk may be full or read-only. Look for the cause in the \
-    logs, and check your services";
+const fn restart_text(restart: Option<Restart>) -> &'static str {
+    match restart {
+        Some(Restart::Host) => "Its host has rebooted, so it may have lost power or been fenced",
+        Some(Restart::Daemon) => {
+            "Its host has not rebooted, so the daemon or corosync may have exited unexpectedly"
+        }
+        None => {
+            "Its host may have lost power or been fenced, the daemon or corosync may have exited \
+             unexpectedly"
+        }
+    }
+}
+
+/// Returns the statement of a node as the rest of a sentence about that node.
+fn absence_text(absence: &Absence) -> String {
+    let contact = match absence.lost_ago_ms {
+        Some(millis) => format!("lost its connection {} ago", duration(millis)),
+        None => "has not been connected since its daemon started".to_owned(),
+    };
+    let mut periods = Vec::new();
+    for period in &absence.without_quorum {
+        let began = duration(period.began_ago_ms);
+        periods.push(match period.ended_ago_ms {
+            Some(ended) => format!("from {began} ago until {} ago", duration(ended)),
+            None => format!("for the last {began}"),
+        });
+    }
+    if periods.is_empty() {
+        let known = duration(absence.known_ago_ms);
+        return format!("{contact}, and has had quorum for the last {known}");
+    }
+    format!("{contact}, and had no quorum {}", periods.join(" and "))
+}
 
 /// Returns what a level says about the cluster. A host without quorum or without nodes cannot know
 /// whether it serves elsewhere.
@@ -173,7 +230,7 @@ fn vote_text(word: &str) -> &'static str {
 }
 
 /// Returns the reason of a vote as a clause. `word` is that of the reason.
-fn reason_text(word: &str) -> &'static str {
+pub(crate) fn reason_text(word: &str) -> &'static str {
     VoteReason::ALL
         .into_iter()
         .find(|reason| reason.word() == word)

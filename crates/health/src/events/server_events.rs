@@ -1,6 +1,6 @@
 //! Events of the server, from its notices.
 
-use super::{Event, EventKind, NO_VOTE};
+use super::{CLEAN_STOP, Event, EventKind, NO_VOTE};
 use libqdevice::base::{
     AboutNode, Change, ClusterName, DisconnectReason, Heuristics, NodeId, RejectReason,
     RingAddresses, RingId, Time, Trigger, Vote, VoteReason,
@@ -59,7 +59,7 @@ pub fn server_events(notice: &Notice) -> Vec<Event> {
         } if client.node.is_some() => {
             let mut events = departure(client, *ring, change.as_ref(), *reason);
             if let (Some(event), true) = (events.last_mut(), is_clean_stop) {
-                event.text = Some("its daemon has stopped cleanly".to_owned());
+                event.text = Some(CLEAN_STOP.to_owned());
             }
             if *is_last {
                 events.push(of_cluster(client, EventKind::ClusterGone));
@@ -156,6 +156,31 @@ pub fn server_events(notice: &Notice) -> Vec<Event> {
                 .into()
             }]
         }
+        Notice::WasAbsent(client, absence) => {
+            vec![of_node(
+                client,
+                EventKind::AbsenceReported(Box::new(absence.clone())),
+            )]
+        }
+        Notice::HandoverDelayed {
+            cluster,
+            holder,
+            names,
+            millis,
+        } => {
+            let at_most_ms = Some(*millis);
+            vec![Event {
+                cluster: Some(cluster.clone()),
+                node: Some(*holder),
+                node_name: names.unique(*holder).cloned(),
+                names: names.clone(),
+                ..EventKind::VoteWithheld { at_most_ms }.into()
+            }]
+        }
+        Notice::OtherServer(cluster) => vec![Event {
+            cluster: Some(cluster.clone()),
+            ..EventKind::VoteWithheld { at_most_ms: None }.into()
+        }],
         Notice::Connected { .. }
         | Notice::TestAlgorithm(_)
         | Notice::Left { .. }
@@ -167,8 +192,6 @@ pub fn server_events(notice: &Notice) -> Vec<Event> {
         | Notice::Dropped(..)
         | Notice::Unprotected(..)
         | Notice::Judged { .. }
-        | Notice::HandoverDelayed { .. }
-        | Notice::OtherServer(_)
         | Notice::Confirmed { .. } => Vec::new(),
     }
 }
@@ -371,7 +394,7 @@ mod tests {
                 answered(1, None),
             ]),
             [
-                "Partition 1 of cluster K gets the vote (tie-breaker)",
+                "Partition 1 of cluster K is chosen for the vote (tie-breaker)",
                 "Node 2 of cluster K does not have the vote. The partition with node 1 wins, \
                  because the partitions are tied, and it contains the tie-breaker node",
                 "Node 1 of cluster K has the vote. Its partition wins, because the \

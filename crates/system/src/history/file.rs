@@ -1,11 +1,11 @@
 //! Appends to the history file, and keeps it within its limit.
 
 use super::line::{self, HEADER, Head};
+use super::stamp::Stamp;
 use super::trim;
-use crate::{clock, disk_work, durable, stored_file};
-use libqdevice::report::Moment;
+use crate::{disk_work, durable, stored_file};
 use qdevice_health::events::{Event, Source};
-use rustix::fs::{FlockOperation, Mode, OFlags, flock, open};
+use rustix::fs::{FlockOperation, Mode, OFlags, flock, open, statvfs};
 use rustix::process::geteuid;
 use std::fs::{self, File};
 use std::io::{self, BufReader, Write as _};
@@ -16,6 +16,7 @@ use std::path::{Path, PathBuf};
 #[derive(Debug, Clone)]
 pub struct HistoryFile {
     pub(super) path: PathBuf,
+    pub(super) source: Source,
     /// Size in bytes at which the daemon reduces the file by half.
     pub(super) limit: u64,
 }
@@ -29,7 +30,11 @@ impl HistoryFile {
             Source::Qdevice => 4 << 20,
         };
         let path = stored_file::beside(state_file, "history")?;
-        Some(Self { path, limit })
+        Some(Self {
+            path,
+            source,
+            limit,
+        })
     }
 
     pub fn path(&self) -> &Path {
@@ -44,7 +49,8 @@ impl HistoryFile {
     /// Adds an event on behalf of the daemon, whether or not it runs.
     pub fn add(&self, event: &Event) -> io::Result<()> {
         let mut line = Vec::new();
-        line::write_event(&mut line, Moment(clock::wall_millis()), event)?;
+        line::write_event(&mut line, Stamp::now(), event)?;
+        self.ensure_free(0)?;
         self.append(&line)
     }
 
@@ -78,11 +84,38 @@ impl HistoryFile {
         Ok(())
     }
 
-    /// Deletes old events if the file has reached its limit.
-    pub(super) fn trim_if_full(&self) -> io::Result<()> {
-        if !fs::metadata(&self.path).is_ok_and(|found| found.len() >= self.limit) {
+    /// Fails with [`StorageFull`](io::ErrorKind::StorageFull) if the daemon has too little space to
+    /// add an event. A file at its limit needs space for a copy of its newer half.
+    pub fn check_space(&self) -> io::Result<()> {
+        self.ensure_free(if self.is_full() { self.limit / 2 } else { 0 })
+    }
+
+    /// Fails unless `bytes` can be written without taking the space that the daemon's other files
+    /// need, on which votes depend.
+    fn ensure_free(&self, bytes: u64) -> io::Result<()> {
+        let space = statvfs(self.directory()?)?;
+        let size = space.f_blocks.saturating_mul(space.f_frsize);
+        let free = space.f_bavail.saturating_mul(space.f_frsize);
+        let needed = bytes.saturating_add(RESERVE.min(size / 4));
+        // Some file systems report no sizes.
+        if size == 0 || free >= needed {
             return Ok(());
         }
+        let (free, needed) = (free >> 10, needed >> 10);
+        let text = format!("the disk has only {free} KiB free, and the history needs {needed} KiB");
+        Err(io::Error::new(io::ErrorKind::StorageFull, text))
+    }
+
+    fn directory(&self) -> io::Result<PathBuf> {
+        Ok(std::path::absolute(&self.path)?.with_file_name("."))
+    }
+
+    pub(super) fn is_full(&self) -> bool {
+        fs::metadata(&self.path).is_ok_and(|found| found.len() >= self.limit)
+    }
+
+    /// Deletes old events until the file has half the size of its limit.
+    pub(super) fn trim(&self) -> io::Result<()> {
         let file = self.lock()?;
         let size = usize::try_from(self.limit / 2).map_err(io::Error::other)?;
         stored_file::replace(&self.path, MODE, |out| {
@@ -102,12 +135,12 @@ impl HistoryFile {
                 // The daemon has trimmed the file in the meantime.
                 continue;
             }
-            let mut start = [0; 32];
-            let length = file.read_at(&mut start, 0)?;
-            if line::check_header(&start[..length]).is_ok() {
-                return Ok(file);
+            match line::check_file(&file) {
+                Err(error) if error.kind() == io::ErrorKind::Unsupported => {
+                    stored_file::set_aside(&self.path)?;
+                }
+                result => return result.map(|()| file),
             }
-            stored_file::set_aside(&self.path)?;
         }
     }
 
@@ -126,7 +159,7 @@ impl HistoryFile {
             return Err(io::Error::other("it is not a regular file with one name"));
         }
         if found.len() == 0 && geteuid().is_root() {
-            let dir = fs::metadata(std::path::absolute(&self.path)?.with_file_name("."))?;
+            let dir = fs::metadata(self.directory()?)?;
             fchown(&file, Some(dir.uid()), Some(dir.gid()))?;
         }
         Ok(file)
@@ -134,3 +167,6 @@ impl HistoryFile {
 }
 
 const MODE: u32 = 0o640;
+
+/// Free space in bytes that the history leaves on its disk, or a quarter of a smaller disk.
+const RESERVE: u64 = 16 << 20;

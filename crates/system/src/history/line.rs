@@ -3,17 +3,22 @@
 //! An object has the fields of the event, its time and its sentence. Storing the sentence lets any
 //! release show the events of any other.
 
+use super::stamp::Stamp;
 use libqdevice::base::{Protection, check_version, text_version};
 use libqdevice::report::Moment;
-use qdevice_health::events::Event;
+use qdevice_health::events::{Event, MISSED};
 use serde::{Deserialize, Serialize, Serializer};
 use std::borrow::Cow;
+use std::fs::File;
 use std::io::{self, BufRead, Read as _};
+use std::os::unix::fs::FileExt as _;
 
 pub(super) const HEADER: &[u8] = b"version 1\n";
 
-/// Name of the event that marks a gap.
-pub const MISSED: &str = "events-missed";
+pub(super) const REJECTED: &str = "client-rejected";
+
+pub(super) const DAMAGED: &str =
+    "Events may be missing here, because this part of the file is damaged";
 
 /// The fields by which lines are selected.
 #[derive(Debug, Deserialize)]
@@ -23,12 +28,12 @@ pub struct Head<'a> {
     /// Name of the cluster, escaped as in the log.
     #[serde(borrow)]
     pub cluster: Option<Cow<'a, str>>,
-    /// Only in `node-connected`.
+    /// Only in `node-connected`, and in the gap that replaces deleted events.
     pub protection: Option<Protection>,
 }
 
 /// Appends the line of an event to `out`.
-pub(super) fn write_event(out: &mut Vec<u8>, at_ms: Moment, event: &Event) -> io::Result<()> {
+pub(super) fn write_event(out: &mut Vec<u8>, stamp: Stamp, event: &Event) -> io::Result<()> {
     #[derive(Serialize)]
     struct Line<'a> {
         at_ms: Moment,
@@ -36,11 +41,16 @@ pub(super) fn write_event(out: &mut Vec<u8>, at_ms: Moment, event: &Event) -> io
         event: &'a Event,
         #[serde(serialize_with = "serialize_sentence")]
         sentence: &'a Event,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        boot: Option<u32>,
+        uptime_ms: u64,
     }
     let line = Line {
-        at_ms,
+        at_ms: stamp.at_ms,
         event,
         sentence: event,
+        boot: stamp.boot,
+        uptime_ms: stamp.uptime_ms,
     };
     serde_json::to_writer(&mut *out, &line)?;
     out.push(b'\n');
@@ -53,18 +63,44 @@ fn serialize_sentence<S: Serializer>(event: &Event, serializer: S) -> Result<S::
 
 /// Returns the line that marks a gap in the events of one cluster, or of all.
 pub fn gap_line(at_ms: Moment, cluster: Option<&str>, sentence: &str) -> String {
-    let line = serde_json::json!({
+    format!("{}\n", gap(at_ms, cluster, sentence))
+}
+
+pub(super) fn gap(at_ms: Moment, cluster: Option<&str>, sentence: &str) -> serde_json::Value {
+    serde_json::json!({
         "at_ms": at_ms,
         "event": MISSED,
         "cluster": cluster,
         "sentence": sentence,
-    });
-    format!("{line}\n")
+    })
 }
 
-/// Fails if a later release has written the file that begins with `start`.
-pub(super) fn check_header(start: &[u8]) -> io::Result<()> {
-    check_version(text_version(start), &[1]).map_err(io::Error::other)
+/// Whether a line is of an event with this name, which follows its time. Does not parse the line.
+pub(super) fn is_event(line: &[u8], name: &str) -> bool {
+    let rest = memchr::memchr(b',', line).map_or(line, |comma| &line[comma..]);
+    let value = rest.strip_prefix(b",\"event\":\"");
+    value.is_some_and(|value| value.starts_with(name.as_bytes()))
+}
+
+/// Returns a line with its `stored` time replaced.
+pub(super) fn with_time(line: &str, stored: Moment, at: Moment) -> String {
+    if stored == at {
+        return line.to_owned();
+    }
+    let field = |at: Moment| format!("\"at_ms\":{}", at.0);
+    line.replacen(&field(stored), &field(at), 1)
+}
+
+/// Fails with [`Unsupported`](io::ErrorKind::Unsupported) if a later release has written the file.
+pub(super) fn check_file(file: &File) -> io::Result<()> {
+    let mut start = [0; 32];
+    let length = file.read_at(&mut start, 0)?;
+    check_header(&start[..length])
+}
+
+fn check_header(start: &[u8]) -> io::Result<()> {
+    let checked = check_version(text_version(start), &[1]);
+    checked.map_err(|fault| io::Error::new(io::ErrorKind::Unsupported, fault))
 }
 
 /// Passes each line to `visit`, oldest first. A run of damaged lines appears as one gap.
@@ -108,11 +144,10 @@ pub(super) fn read(
 }
 
 fn visit_damage(at_ms: Moment, visit: &mut impl FnMut(&Head<'_>, &[u8])) -> io::Result<()> {
-    let sentence = "Events may be missing here, because this part of the file is damaged";
-    let line = gap_line(at_ms, None, sentence);
+    let line = gap_line(at_ms, None, DAMAGED);
     visit(&serde_json::from_str(&line)?, line.trim_end().as_bytes());
     Ok(())
 }
 
 /// Length in bytes beyond which a line counts as damaged.
-const MAX_LINE: u64 = 1 << 20;
+pub(super) const MAX_LINE: u64 = 1 << 20;

@@ -2,11 +2,12 @@
 
 use super::file::HistoryFile;
 use super::line;
+use super::stamp::Stamp;
 use crate::clock;
 use crate::disk_work::{self, DiskWork};
 use crate::log::tell;
 use crate::os_error::Plain;
-use chrono::DateTime;
+use libqdevice::base::{Millis, Time};
 use libqdevice::report::{HistoryGap, Moment};
 use qdevice_health::events::{Event, EventKind, HistoryFilter};
 use std::mem::take;
@@ -20,6 +21,8 @@ pub struct Recorder {
     /// `None` if the history is disabled or closed.
     shared: Option<Arc<Shared>>,
     filter: HistoryFilter,
+    /// The clocks at the last call of [`watch_clock`](Self::watch_clock).
+    clocks: Option<Stamp>,
 }
 
 #[derive(Debug)]
@@ -32,13 +35,15 @@ struct Shared {
 
 #[derive(Debug, Default)]
 struct State {
-    queue: Vec<(Moment, Event)>,
+    queue: Vec<(Stamp, Event)>,
     /// Events that have not fitted into the queue. They are newer than those in it.
     overflow: Option<HistoryGap>,
     /// Events that could not be written. They are older than those in the queue.
     unwritten: Option<HistoryGap>,
     /// Events that are being written.
     writing: Option<HistoryGap>,
+    /// Why the last attempt to delete old events has failed, and when to try again.
+    trim_failure: Option<(String, Time)>,
     has_thread: bool,
     is_closed: bool,
 }
@@ -54,6 +59,7 @@ impl Recorder {
         let mut recorder = Self {
             shared: shared.map(Arc::new),
             filter: HistoryFilter::default(),
+            clocks: Some(Stamp::now()),
         };
         let version = env!("CARGO_PKG_VERSION");
         recorder.record(&EventKind::DaemonStarted { version }.into());
@@ -67,12 +73,12 @@ impl Recorder {
         if !self.filter.passes(clock::now(), event) {
             return;
         }
-        let at = Moment(clock::wall_millis());
+        let at = Stamp::now();
         let mut state = shared.lock();
         if state.queue.len() < MAX_QUEUED {
             state.queue.push((at, event.clone()));
         } else {
-            extend(&mut state.overflow, slow(at, 1));
+            extend(&mut state.overflow, slow(at.at_ms, 1));
         }
         if !state.has_thread {
             let (shared, guard) = (Arc::clone(shared), DiskWork::begin());
@@ -83,6 +89,21 @@ impl Recorder {
             });
             state.has_thread = spawned.is_ok();
         }
+    }
+
+    /// Records an event if the clock has been set since the last call. Without it, the earlier
+    /// events would keep their wrong times after the next boot.
+    pub fn watch_clock(&mut self) {
+        let now = Stamp::now();
+        let before = self.clocks.replace(now);
+        if let Some(step_ms) = before.and_then(|before| now.step_since(before)) {
+            self.record(&EventKind::ClockSet { step_ms }.into());
+        }
+    }
+
+    /// Returns the file. `None` if the history is disabled or closed.
+    pub fn file(&self) -> Option<&HistoryFile> {
+        self.shared.as_ref().map(|shared| &shared.file)
     }
 
     /// Records the stop of the daemon, and nothing after it, because a later write could keep the
@@ -135,7 +156,7 @@ impl Shared {
     fn write_all(&self) {
         let mut state = self.lock();
         while let Some((first, _)) = state.queue.first() {
-            let mut batch = slow(*first, state.queue.len() as u64);
+            let mut batch = slow(first.at_ms, state.queue.len() as u64);
             let (events, overflow) = (take(&mut state.queue), state.overflow.take());
             let unwritten = state.unwritten.clone();
             state.writing = Some(batch.clone());
@@ -166,11 +187,12 @@ impl Shared {
     fn write(
         &self,
         before: Option<&HistoryGap>,
-        events: &[(Moment, Event)],
+        events: &[(Stamp, Event)],
         after: Option<&HistoryGap>,
     ) -> io::Result<()> {
+        self.file.check_space()?;
         if !disk_work::is_stopping() {
-            self.file.trim_if_full()?;
+            self.trim()?;
         }
         let mut lines = Vec::new();
         lines.extend(before.map(gap_line).unwrap_or_default().as_bytes());
@@ -179,6 +201,22 @@ impl Shared {
         }
         lines.extend(after.map(gap_line).unwrap_or_default().as_bytes());
         self.file.append(&lines)
+    }
+
+    /// Deletes old events if necessary. An attempt reads and writes many megabytes, so one that has
+    /// failed, for example because of a quota, is not repeated for every event.
+    fn trim(&self) -> io::Result<()> {
+        if !self.file.is_full() {
+            return Ok(());
+        }
+        let failure = self.lock().trim_failure.clone();
+        if let Some((reason, _)) = failure.filter(|(_, retry_at)| clock::now() < *retry_at) {
+            return Err(io::Error::other(reason));
+        }
+        self.file.trim().inspect_err(|error| {
+            let retry_at = clock::now().after(TRIM_PAUSE);
+            self.lock().trim_failure = Some((Plain(error).to_string(), retry_at));
+        })
     }
 
     fn warn(&self, error: &io::Error) {
@@ -200,11 +238,9 @@ fn gap_line(gap: &HistoryGap) -> String {
 
 /// Says which events are missing, and why.
 pub fn describe_gap(gap: &HistoryGap) -> String {
-    let since = DateTime::from_timestamp_millis(gap.since_ms.0.try_into().unwrap_or(0));
-    let since = since.unwrap_or_default().with_timezone(&chrono::Local);
     format!(
         "The events since {} are missing ({}), because they could not be stored: {}",
-        since.format("%Y-%m-%d %H:%M:%S %Z"),
+        clock::time_text(gap.since_ms),
         gap.count,
         gap.text
     )
@@ -232,6 +268,8 @@ pub(super) const MAX_QUEUED: usize = 32_768;
 
 /// Pause after a write, during which the next batch builds up.
 const BATCH_PAUSE: Duration = Duration::from_millis(50);
+
+const TRIM_PAUSE: Millis = Millis(600_000);
 
 const LAST_WRITE: Duration = Duration::from_millis(200);
 

@@ -4,7 +4,7 @@
 //! used up. Anybody can invent cluster names, so clusters without certificates and rejected clients
 //! share only the space that the others leave, but at least half of it.
 
-use super::line::{self, HEADER, Head};
+use super::line::{self, HEADER, Head, REJECTED};
 use libqdevice::base::Protection;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -31,7 +31,7 @@ enum Fate {
     Kept,
     Deleted,
     /// The line is the newest deleted one of its group, and a gap takes its place.
-    Marked,
+    Marked(Origin),
 }
 
 /// Position of a line in the file, and its length in bytes.
@@ -44,10 +44,7 @@ pub(super) fn copy_newest(file: &File, out: &mut impl Write, size: usize) -> io:
     read_from_start(file, |head, text| {
         let result = match fates.next() {
             Some(Fate::Kept) => out.write_all(text).and_then(|()| out.write_all(b"\n")),
-            Some(Fate::Marked) => {
-                let gap = line::gap_line(head.at_ms, head.cluster.as_deref(), DELETED);
-                out.write_all(gap.as_bytes())
-            }
+            Some(Fate::Marked(origin)) => writeln!(out, "{}", mark(head, origin)),
             Some(Fate::Deleted) | None => Ok(()),
         };
         if result.is_err() {
@@ -55,6 +52,19 @@ pub(super) fn copy_newest(file: &File, out: &mut impl Write, size: usize) -> io:
         }
     })?;
     written
+}
+
+/// Returns the gap that replaces deleted lines. It has their origin, because the connections that
+/// have shown it may be among them.
+fn mark(newest: &Head<'_>, origin: Origin) -> serde_json::Value {
+    let mut gap = line::gap(newest.at_ms, newest.cluster.as_deref(), DELETED);
+    let protection = match origin {
+        Origin::Trusted => Protection::Verified,
+        Origin::Unverified => Protection::Plain,
+        Origin::Rejected => return gap,
+    };
+    gap["protection"] = protection.word().into();
+    gap
 }
 
 fn read_from_start(mut file: &File, visit: impl FnMut(&Head<'_>, &[u8])) -> io::Result<()> {
@@ -81,7 +91,7 @@ fn groups(file: &File) -> io::Result<BTreeMap<Group, Vec<Line>>> {
             origins.insert(cluster.clone(), origin_of(protection));
         }
         let origin = match &cluster {
-            _ if head.event == "client-rejected" => Origin::Rejected,
+            _ if head.event == REJECTED => Origin::Rejected,
             Some(cluster) => origins.get(cluster).copied().unwrap_or(Origin::Unverified),
             None => Origin::Trusted,
         };
@@ -109,11 +119,11 @@ fn choose(groups: &BTreeMap<Group, Vec<Line>>, size: usize) -> Vec<Fate> {
     let wanted: usize = lines_of_others.map(|(_, length)| length).sum();
     let used = keep_in_turns(&trusted, size - wanted.min(size / 2), &mut fates);
     keep_in_turns(&others, size - used, &mut fates);
-    for lines in groups.values() {
+    for (group, lines) in groups {
         let is_kept = |(position, _): &&Line| fates[*position] == Fate::Kept;
         let kept = lines.iter().rev().take_while(is_kept).count();
         if kept > 0 && kept < lines.len() {
-            fates[lines[lines.len() - kept - 1].0] = Fate::Marked;
+            fates[lines[lines.len() - kept - 1].0] = Fate::Marked(group.origin);
         }
     }
     fates

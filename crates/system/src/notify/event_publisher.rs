@@ -1,7 +1,7 @@
 use super::Feed;
 use crate::clock;
 use crate::history::Recorder;
-use qdevice_health::events::{Event, Outbox, Source, StoredAlarms};
+use qdevice_health::events::{Event, EventKind, Outbox, Restart, Source, StoredAlarms};
 use tokio::sync::mpsc::{self, Receiver, Sender};
 
 /// Publishes the events of a daemon. Never blocks its main loop.
@@ -11,7 +11,8 @@ pub struct EventPublisher<B> {
     feed: Feed,
     outbox: Outbox,
     history: Recorder,
-    is_unplanned_restart: bool,
+    /// The event about an unclean stop of the previous process.
+    unplanned_restart: Option<Event>,
 }
 
 impl<B> EventPublisher<B> {
@@ -23,9 +24,9 @@ impl<B> EventPublisher<B> {
         Self {
             builder,
             feed,
-            outbox: Outbox::new(source, now, clock::wall_moment(now)),
+            outbox: Outbox::new(source, now, clock::wall_moment(now), clock::time_text),
             history: Recorder::default(),
-            is_unplanned_restart: false,
+            unplanned_restart: None,
         }
     }
 
@@ -46,13 +47,32 @@ impl<B> EventPublisher<B> {
 
     /// Continues with the mail of the previous process, and returns its problems.
     pub fn restore<T>(&mut self, stored: StoredAlarms<T>) -> T {
-        self.is_unplanned_restart = stored.running;
+        let restart = match stored.boot.as_deref().zip(clock::boot_id()) {
+            Some((before, now)) if before == now => Some(Restart::Daemon),
+            Some(_) => Some(Restart::Host),
+            None => None,
+        };
+        self.unplanned_restart = stored.running.then(|| Event {
+            reason: restart.map(Restart::word),
+            ..EventKind::UnplannedRestart.into()
+        });
         self.outbox.restore(clock::now(), stored)
     }
 
-    /// Whether the previous process has ended without a clean stop.
+    /// Returns the contents of the health file of a running daemon.
+    pub fn stored<T>(&self, problems: T) -> StoredAlarms<T> {
+        let mut stored = self.outbox.stored(clock::now(), problems);
+        stored.boot = clock::boot_id().map(str::to_owned);
+        stored
+    }
+
+    /// Returns the event to publish if the previous process has ended without a clean stop.
+    pub fn unplanned_restart(&self) -> Option<Event> {
+        self.unplanned_restart.clone()
+    }
+
     pub const fn is_unplanned_restart(&self) -> bool {
-        self.is_unplanned_restart
+        self.unplanned_restart.is_some()
     }
 
     /// Returns the mail about the published events. Unlike a reader of the feed, it misses none of
@@ -91,7 +111,9 @@ impl<B> EventPublisher<B> {
                 .note(clock::now(), &self.feed.next_record(event.clone()));
         }
         self.history.record(&event);
-        self.feed.publish(event);
+        if !event.kind.is_only_stored() {
+            self.feed.publish(event);
+        }
     }
 
     /// Returns the event builder.

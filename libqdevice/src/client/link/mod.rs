@@ -2,6 +2,7 @@
 //!
 //! It is the only reader of messages, and tells the guard what they mean. [C: qdevice-model-net.c]
 
+mod absence;
 mod address_change;
 mod answer;
 mod connection;
@@ -26,6 +27,7 @@ use crate::base::{Diagnostic, Heuristics, ServerIdentity, Time, Vote, VoteReason
 use crate::report::{ConnectionState, HeuristicsMode};
 use crate::vote::Persistence;
 use crate::wire::{LeaseUpdate, Message, NodeListKind, ReplyErrorCode};
+use absence::AbsenceLog;
 use answer::Answer;
 use connection::{Connection, Urgency};
 use last_server::LastServer;
@@ -38,6 +40,7 @@ pub(super) struct ServerLink {
     answer: Answer,
     last_server: LastServer,
     log: Diagnostic<LinkLog>,
+    absence: Diagnostic<AbsenceLog>,
 }
 
 /// The configured nodes after a reload of corosync.conf, compared with those before it.
@@ -55,6 +58,7 @@ impl ServerLink {
             answer: Answer::new(),
             last_server: LastServer::new(last_server),
             log: Diagnostic::default(),
+            absence: Diagnostic::default(),
         }
     }
 
@@ -131,6 +135,9 @@ impl ServerLink {
     pub(super) fn expire(&mut self, turn: &mut Turn<'_>) {
         let lease = turn.grant().connection_lease();
         if let Some(reason) = lease.and_then(|lease| expiry(&lease, turn.now)) {
+            if matches!(reason, Reason::Overslept(_)) {
+                self.absence.on_suspended(turn.now);
+            }
             self.disconnect(reason, turn);
         }
         self.answer.expire(turn);
@@ -208,9 +215,20 @@ impl ServerLink {
                     self.renew_if_late(turn);
                 }
             }
-            News::Echo | News::Refused { .. } | News::Relay(_) => {}
+            News::Echo => self.note_contact(turn),
+            News::Refused { .. } | News::Relay(_) => {}
         }
         Some(news)
+    }
+
+    /// Records that the server has received all reports up to the last answered echo request.
+    fn note_contact(&mut self, turn: &Turn<'_>) {
+        let reported_at = self.session().and_then(Session::running_since);
+        if let Some((reported_at, lease)) = reported_at.zip(turn.grant().connection_lease()) {
+            if lease.renewed_at() >= reported_at {
+                self.absence.on_heard(lease.renewed_at());
+            }
+        }
     }
 
     /// Returns what the connected server hears about the last one.
@@ -256,6 +274,8 @@ impl ServerLink {
 
     /// Lets a link that is added to a running node connect soon.
     pub(super) fn start_late(&mut self, turn: &mut Turn<'_>) {
+        self.absence
+            .on_quorum(turn.now, turn.local.membership.quorate);
         self.answer.lapse(turn);
         self.connection.connect_at(turn.now.after(SOON));
     }
@@ -273,6 +293,8 @@ impl ServerLink {
     }
 
     pub(super) fn on_quorum(&mut self, turn: &mut Turn<'_>) {
+        self.absence
+            .on_quorum(turn.now, turn.local.membership.quorate);
         self.lengthen_heartbeat(turn);
         self.renew_if_late(turn);
         self.report(turn, Session::report_quorum);
@@ -388,7 +410,7 @@ impl ServerLink {
             return;
         };
         let is_kept = session.server().lease && turn.is_backed_by(turn.server);
-        session.report_all(result, last_server, turn);
+        session.report_all(result, last_server, self.absence.statement(turn.now), turn);
         self.log.on_connected(self.connection.host(), turn);
         if !is_kept {
             self.answer.wait(Vote::WaitForReply, turn);

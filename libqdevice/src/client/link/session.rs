@@ -12,8 +12,8 @@
 
 use super::pace::Pace;
 use crate::base::{
-    Diagnostic, Heuristics, Millis, NodeList, NodeProfile, Protection, RingId, ServerIdentity,
-    Time, Vote,
+    Absence, Diagnostic, Heuristics, Millis, NodeList, NodeProfile, Protection, RingId,
+    ServerIdentity, Time, Vote,
 };
 use crate::client::call::context::Turn;
 use crate::client::config::ClientConfig;
@@ -375,6 +375,7 @@ impl Session {
         &mut self,
         result: Heuristics,
         last_server: Option<LeaseUpdate>,
+        absence: Option<Absence>,
         turn: &mut Turn<'_>,
     ) {
         self.running_since = Some(turn.now);
@@ -392,7 +393,8 @@ impl Session {
             ..self.next_report(result)
         };
         send_report(report, turn);
-        self.report_quorum(turn);
+        let is_extended = self.server.lease || self.server.relay;
+        self.send_quorum(if is_extended { absence } else { None }, turn);
     }
 
     /// Reports the TLS setting and the ring addresses if a reload has changed them.
@@ -443,6 +445,10 @@ impl Session {
 
     /// Reports the quorum state and its node list. The list omits the device (node id 0).
     pub(super) fn report_quorum(&mut self, turn: &mut Turn<'_>) {
+        self.send_quorum(None, turn);
+    }
+
+    fn send_quorum(&mut self, absence: Option<Absence>, turn: &mut Turn<'_>) {
         let membership = &turn.local.membership;
         let nodes = NodeList(
             membership
@@ -466,6 +472,7 @@ impl Session {
             quorate: Some(membership.quorate),
             lease,
             ring_time: self.server.lease.then_some(turn.local.config.ring_time),
+            absence: Diagnostic::new(absence),
             ..NodeListReport::new(self.seq.next(), NodeListKind::Quorum, nodes)
         }));
     }

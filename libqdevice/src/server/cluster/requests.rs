@@ -86,7 +86,7 @@ impl Cluster {
     fn on_node_list(
         &mut self,
         node: NodeId,
-        report: NodeListReport,
+        mut report: NodeListReport,
         guards: &mut GuardStore,
         turn: &mut Turn<'_>,
     ) -> Result<(Ballot, VoteMessage), Refusal> {
@@ -134,6 +134,11 @@ impl Cluster {
         }
         if let (NodeListKind::Membership, Some(session)) = (kind, self.sessions.get_mut(&node)) {
             session.shown.membership_heuristics = report.heuristics;
+        }
+        if let Some(absence) = report.absence.take() {
+            if let Some(client) = self.client(node) {
+                turn.tell(Notice::WasAbsent(client, absence));
+            }
         }
         let delay = self.delay_after_start(node, turn.now);
         Ok((ballot, VoteMessage::NodeListReply { kind, delay }))

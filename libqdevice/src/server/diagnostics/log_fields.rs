@@ -50,9 +50,10 @@ impl Notice {
                     },
                 )
             }
-            Self::Left { client, .. } | Self::Tested(client) | Self::Confirmed { client, .. } => {
-                (Level::Debug, of_client(client))
-            }
+            Self::Left { client, .. }
+            | Self::Tested(client)
+            | Self::WasAbsent(client, _)
+            | Self::Confirmed { client, .. } => (Level::Debug, of_client(client)),
             Self::TestAlgorithm(client) | Self::Unprotected(client, _) => {
                 (Level::Warning, of_client(client))
             }

@@ -1,7 +1,7 @@
 use crate::base::{
-    AboutNode, Algorithm, Change, ClusterName, DisconnectReason, Heuristics, NodeId, NodeName,
-    NodeNames, Protection, Quorate, RingAddresses, RingId, TieBreaker, TlsMismatch, TlsSupport,
-    Trigger, Vote, VoteReason,
+    AboutNode, Absence, Algorithm, Change, ClusterName, DisconnectReason, Heuristics, NodeId,
+    NodeName, NodeNames, Protection, Quorate, RingAddresses, RingId, TieBreaker, TlsMismatch,
+    TlsSupport, Trigger, Vote, VoteReason,
 };
 use crate::server::{Cause, Refusal};
 use crate::vote::Finding;
@@ -134,6 +134,8 @@ pub enum Notice {
         /// report.
         has_news: bool,
     },
+    #[error("Client {0} reported its quorum for the time without a connection")]
+    WasAbsent(ClientInfo, Absence),
     /// A vote was sent in reply to a report or request.
     #[error("Answering client {client}: {} for ring id {ring}", .vote.as_str())]
     Answered {
@@ -225,6 +227,7 @@ impl Notice {
             | Self::GoingDown
             | Self::Unprotected(..)
             | Self::Reported { .. }
+            | Self::WasAbsent(..)
             | Self::Answered { .. }
             | Self::Announced { .. }
             | Self::Confirmed { .. }

@@ -348,7 +348,7 @@ fn empty_names_and_lists_are_present() {
 #[test]
 fn rejects_each_repeated_option() {
     // Values that every option of this size accepts.
-    let sizes = [1, 2, 4, 5, 8, 12];
+    let sizes = [1, 2, 4, 5, 8, 12, 16];
     for &opt in OptType::ALL {
         if matches!(opt, OptType::NodeInfo | OptType::NodeName) {
             continue;

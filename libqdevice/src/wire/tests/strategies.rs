@@ -207,6 +207,7 @@ fn node_list() -> impl Strategy<Value = NodeListReport> {
                     heuristics,
                     lease,
                     ring_time,
+                    ..NodeListReport::default()
                 }
             },
         )

@@ -3,6 +3,7 @@
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 mod health;
+mod history;
 mod json;
 mod metrics;
 mod nagios;

@@ -1,7 +1,9 @@
 //! Runs one world, and checks what its daemons show and send.
 
+use super::accounts::Accounts;
 use super::claim::{Allowance, Channel, Claim, Setting, Speaker, bad, never, seen};
 use super::daemons::{ArbiterDaemon, NodeDaemon, quorum_view};
+use super::histories::Histories;
 use super::missed::{Announced, QUIET, missed};
 use super::sentence::{Named, Text};
 use super::tap::{News, Tap};
@@ -39,6 +41,7 @@ pub(super) struct Auditor {
     world: World,
     allowance: Allowance,
     history: History,
+    pub(super) histories: Histories,
     nodes: Vec<NodeDaemon>,
     arbiters: Vec<ArbiterDaemon>,
     /// The last health event of each daemon.
@@ -59,6 +62,7 @@ impl Auditor {
         Self {
             allowance: Allowance::of(plan),
             history: History::default(),
+            histories: Histories::new(),
             nodes: nodes.collect(),
             arbiters: (0..plan.servers).map(ArbiterDaemon::new).collect(),
             events: BTreeMap::new(),
@@ -84,8 +88,26 @@ impl Auditor {
                 self.fail(Speaker::Node(node), "a prediction is wrong", &text);
             }
         }
+        if !self.world.has_admitted_namesake {
+            self.check_accounts();
+        }
         self.audit.trace = self.world.take_trace();
         self.audit
+    }
+
+    fn check_accounts(&mut self) {
+        let (now, mut faults) = (self.world.now, Vec::new());
+        for speaker in self.histories.speakers() {
+            let found = Accounts::new(speaker, &self.history, &self.histories, self.allowance, now);
+            for incident in &found.incidents {
+                let text = || incident.paragraph(|at| at.0.to_string());
+                self.world.log(|| format!("{speaker} TELLS {}", text()));
+            }
+            faults.extend(found.faults().into_iter().map(|fault| (speaker, fault)));
+        }
+        for (speaker, (kind, text)) in faults {
+            self.fail(speaker, kind, &text);
+        }
     }
 
     /// The forecast assumes that absent nodes are down, so only such a ring can be tested.
@@ -154,8 +176,11 @@ impl Auditor {
         for arbiter in &mut self.arbiters {
             arbiter.follow_restart(world);
         }
+        self.histories.follow_hosts(world);
         for news in tap.news.drain(..) {
+            self.histories.hear(world, &news);
             match &news {
+                News::Started(_) | News::Stopping(_) | News::OfCorosync(..) => {}
                 News::OfArbiter(arbiter, notice) => self.arbiters[*arbiter].hear(world, notice),
                 News::Activity(node) | News::Group(node, _) | News::OfNode(node, ..) => {
                     self.nodes[*node].hear(world, &news);
@@ -225,6 +250,7 @@ impl Auditor {
     }
 
     fn check_event(&mut self, speaker: Speaker, event: &Event) {
+        self.histories.record(self.world.now, speaker, event);
         let text = event.text.as_deref().unwrap_or_default();
         let word = event.change.map(|change| change.new);
         self.world

@@ -69,7 +69,11 @@ impl NodeDaemon {
                     health.on_notice(now, host, notice);
                 }
             }
-            News::Activity(_) | News::OfArbiter(..) => {}
+            News::Activity(_)
+            | News::Started(_)
+            | News::Stopping(_)
+            | News::OfCorosync(..)
+            | News::OfArbiter(..) => {}
         }
     }
 

@@ -9,7 +9,7 @@ use libqdevice::report::{HealthLevel, HealthState};
 /// Longest delay of an event, so that a restart or a short outage causes none.
 const DELAY: u64 = 20_000;
 /// Time that the machines get to boot, after a daemon has started or a cluster has returned.
-const BOOT: u64 = 120_000;
+pub(super) const BOOT: u64 = 120_000;
 /// Time after the last failure at which an unstable problem ends.
 pub(super) const QUIET: u64 = 240_000;
 

@@ -3,6 +3,8 @@
 //! ```text
 //! audit       runs one world, and collects what its daemons show and send
 //! daemons     builds their reports and health events
+//! histories   the events that they store
+//! accounts    the facts behind the incidents in those events
 //! missed      the faults and recoveries that they must announce
 //! verdict     the facts behind the verdict of `status`
 //! phrases     the fact behind each phrase
@@ -20,11 +22,13 @@
     reason = "a method of `Case` is bound to one lifetime, so it is not a `Fact`"
 )]
 
+mod accounts;
 mod advice;
 mod audit;
 mod claim;
 mod daemons;
 mod exclusions;
+mod histories;
 mod missed;
 mod phrases;
 mod plans;

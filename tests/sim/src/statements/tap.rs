@@ -18,6 +18,8 @@ pub(crate) struct Tap {
     pub(super) stopped: BTreeSet<usize>,
     /// The last ring that corosync has reported to the daemon of each node.
     pub(super) rings: BTreeMap<usize, RingId>,
+    /// The last process of each node that has received an input.
+    incarnations: BTreeMap<usize, u64>,
     pub(super) notified: BTreeMap<usize, Notified>,
 }
 
@@ -44,6 +46,11 @@ pub(super) struct Session {
 pub(super) enum News {
     /// A node has handled something other than an echo.
     Activity(usize),
+    Started(usize),
+    /// The daemon of a node has been told to stop or to restart.
+    Stopping(usize),
+    /// A notification about the membership or the quorum.
+    OfCorosync(usize, Corosync),
     Group(usize, BTreeSet<NodeId>),
     /// A notice of a node about the connection with this index.
     OfNode(usize, usize, client::Notice),
@@ -53,7 +60,18 @@ pub(super) enum News {
 impl World {
     pub(crate) fn tap_input(&mut self, node: usize, input: &DeviceInput) {
         let Some(tap) = &mut self.tap else { return };
+        let incarnation = self.nodes[node].device.incarnation;
+        if tap.incarnations.insert(node, incarnation) != Some(incarnation) {
+            tap.news.push(News::Started(node));
+        }
+        if let DeviceInput::Corosync(
+            event @ (Corosync::Membership { .. } | Corosync::Quorum { .. }),
+        ) = input
+        {
+            tap.news.push(News::OfCorosync(node, event.clone()));
+        }
         match input {
+            DeviceInput::Shutdown | DeviceInput::Restart => tap.news.push(News::Stopping(node)),
             DeviceInput::Link(_, _, Link::Received(Ok(Message::EchoReply(_)))) => return,
             DeviceInput::Link(_, number, Link::Received(Ok(Message::InitReply(_)))) => {
                 if let Some(session) = tap.sessions.get_mut(number) {

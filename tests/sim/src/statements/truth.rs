@@ -375,6 +375,28 @@ impl History {
         states.rev().map(|(_, truth)| truth)
     }
 
+    /// Returns the states from the start of a span until its end, including both.
+    pub(super) fn during(&self, span: Range<u64>) -> impl Iterator<Item = &Truth> {
+        let first = self.0.partition_point(|(at, _)| *at < span.start);
+        let states = self.0[first.saturating_sub(1)..].iter();
+        let states = states.take_while(move |(at, _)| *at <= span.end);
+        states.map(|(_, truth)| truth)
+    }
+
+    /// Returns the times before `end` at which a fact was true.
+    pub(super) fn spans(&self, end: u64, fact: impl Fn(&Truth) -> bool) -> Vec<Range<u64>> {
+        let (mut spans, mut start) = (Vec::new(), None);
+        for (at, truth) in self.0.iter().take_while(|(at, _)| *at <= end) {
+            if fact(truth) {
+                start.get_or_insert(*at);
+            } else if let Some(start) = start.take() {
+                spans.push(start..*at);
+            }
+        }
+        spans.extend(start.map(|start| start..end));
+        spans
+    }
+
     pub(super) fn nodes(&self) -> Range<usize> {
         self.0.last().map_or(0..0, |(_, truth)| truth.all_nodes())
     }

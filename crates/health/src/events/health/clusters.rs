@@ -248,7 +248,7 @@ impl ClusterHealth {
 
     /// Handles another event of the server.
     pub fn note(&mut self, now: Time, event: &Event) {
-        let Some(name) = &event.cluster else {
+        let (Some(name), false) = (&event.cluster, event.kind.is_only_stored()) else {
             return;
         };
         if matches!(event.kind, EventKind::ClientRejected { .. }) {

@@ -5,7 +5,7 @@ use super::outages::Period;
 use super::topic::Topic;
 use crate::Problem;
 use crate::events::health::Course;
-use libqdevice::report::HealthLevel;
+use libqdevice::report::{HealthLevel, Moment};
 use std::collections::BTreeSet;
 
 /// Contents of one mail.
@@ -16,6 +16,16 @@ pub struct Mail {
     pub text: String,
     /// The events that the text describes, each as a line of JSON.
     pub records: Vec<String>,
+    /// The clusters with an all-clear. The sender adds the accounts of their incidents.
+    pub cleared: Vec<Cleared>,
+}
+
+/// A cluster whose problems have ended.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Cleared {
+    pub cluster: String,
+    /// Start of the first of these problems.
+    pub since: Moment,
 }
 
 /// A cluster that a mail mentions.
@@ -47,7 +57,27 @@ impl Cluster<'_> {
     /// `cluster db: n2 stopped responding (degraded)`.
     fn headline(&self, state: &Message) -> String {
         let headline = state.headline.as_ref().unwrap_or(&state.summary);
-        format!("cluster {}: {headline} ({})", self.name, state.level.word())
+        let level = state.level.word();
+        if state.level == HealthLevel::Degraded
+            && self.topic.has_lacked_quorum()
+            && !self.has(&Problem::NoQuorum)
+        {
+            return format!(
+                "cluster {}: quorum is back, but {headline} ({level})",
+                self.name
+            );
+        }
+        format!("cluster {}: {headline} ({level})", self.name)
+    }
+
+    fn cleared(&self, calendar: Calendar) -> Option<Cleared> {
+        match self.topic.outages().period()? {
+            Period::Over { began_at, .. } => Some(Cleared {
+                cluster: self.name.to_owned(),
+                since: calendar.moment(began_at),
+            }),
+            Period::Open { .. } => None,
+        }
     }
 
     fn paragraph(&self, calendar: Calendar, state: &Message) -> String {
@@ -78,7 +108,7 @@ pub(super) fn compose(
     calendar: Calendar,
     due: &mut [Cluster<'_>],
     others: &[Cluster<'_>],
-    notices: &[&Message],
+    notices: &[Message],
 ) -> Mail {
     due.sort_by_key(|one| {
         let has_quorum = !one.has(&Problem::NoQuorum);
@@ -107,11 +137,15 @@ pub(super) fn compose(
     let kinds: BTreeSet<_> = notices.iter().map(|one| one.summary.clone()).collect();
     let worst = states.first().map(|state| subject(due, state, lost));
     let subjects: Vec<String> = kinds.into_iter().chain(worst).collect();
-    let events = notices.iter().copied().chain(&states);
+    let events = notices.iter().chain(&states);
     Mail {
         subject: subjects.join("; "),
         text: paragraphs.join("\n\n"),
         records: events.filter_map(|message| message.json.clone()).collect(),
+        cleared: detailed
+            .iter()
+            .filter_map(|one| one.cleared(calendar))
+            .collect(),
     }
 }
 

@@ -3,6 +3,7 @@
 use crate::Problem;
 use crate::events::Record;
 use crate::events::health::Course;
+use crate::times::TimeText;
 use libqdevice::base::phrases::prefix;
 use libqdevice::report::{HealthLevel, Moment};
 use serde::{Deserialize, Serialize};
@@ -87,33 +88,18 @@ impl Message {
 pub(super) struct Calendar {
     pub(super) now: u64,
     pub(super) wall: Moment,
+    pub(super) time_text: TimeText,
 }
 
 impl Calendar {
+    /// Converts a past time on the clock of the outbox.
+    pub(super) const fn moment(self, at: u64) -> Moment {
+        Moment(self.wall.0.saturating_sub(self.now.saturating_sub(at)))
+    }
+
     /// Formats a past time on the clock of the outbox.
     pub(super) fn time(self, at: u64) -> String {
-        utc(self.wall.0.saturating_sub(self.now.saturating_sub(at)))
-    }
-}
-
-/// Formats milliseconds since 1970, as in `2026-11-25 09:05:00 UTC`.
-pub(super) fn utc(at_ms: u64) -> String {
-    let (mut year, mut month, mut day) = (1970, 1, at_ms / DAY + 1);
-    while day > days_of_month(year, month) {
-        day -= days_of_month(year, month);
-        (year, month) = (year + month / 12, month % 12 + 1);
-    }
-    let (hour, minute) = (at_ms % DAY / HOUR, at_ms % HOUR / MINUTE);
-    let second = at_ms % MINUTE / 1_000;
-    format!("{year}-{month:02}-{day:02} {hour:02}:{minute:02}:{second:02} UTC")
-}
-
-const fn days_of_month(year: u64, month: u64) -> u64 {
-    match month {
-        2 if year % 4 == 0 && (year % 100 != 0 || year % 400 == 0) => 29,
-        2 => 28,
-        4 | 6 | 9 | 11 => 30,
-        _ => 31,
+        (self.time_text)(self.moment(at))
     }
 }
 
@@ -135,21 +121,3 @@ pub(super) fn short(text: &str) -> String {
 /// Longest JSON of an event in a mail, in bytes. The hook gets that of all its events in one
 /// environment variable, which Linux limits to 128 KiB.
 const MAX_JSON: usize = 6_000;
-
-#[cfg(test)]
-mod tests {
-    use super::utc;
-
-    /// The texts are those of `date -u -d @SECONDS`.
-    #[test]
-    fn dates_respect_leap_years() {
-        for (seconds, text) in [
-            (0, "1970-01-01 00:00:00 UTC"),
-            (951_868_799, "2000-02-29 23:59:59 UTC"),
-            (1_861_919_999, "2028-12-31 23:59:59 UTC"),
-            (4_107_542_400, "2100-03-01 00:00:00 UTC"),
-        ] {
-            assert_eq!(utc(seconds * 1_000), text);
-        }
-    }
-}

@@ -24,5 +24,5 @@ mod outbox;
 mod rate_limit;
 mod topic;
 
-pub use compose::Mail;
+pub use compose::{Cleared, Mail};
 pub use outbox::{Delivery, Errand, Outbox, StoredAlarms};

@@ -1,7 +1,7 @@
 //! Events that have no all-clear: a forced vote, an unplanned restart, and problems with
 //! certificates.
 
-use super::message::{DAY, HOUR, MINUTE, Message, WEEK, utc};
+use super::message::{Calendar, DAY, HOUR, MINUTE, Message, WEEK};
 use crate::events::{EventKind, Record};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -21,6 +21,9 @@ struct Notice {
     first_mail: u64,
     /// When it gets a mail of its own. An earlier mail takes it along.
     due_at: u64,
+    /// Whether the text lacks the time of the event. In the files of 4.0.0-rc.11, it has one.
+    #[serde(default)]
+    needs_time: bool,
 }
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -31,8 +34,19 @@ struct Series {
 }
 
 impl Notices {
-    pub(super) fn unsent(&self) -> Vec<&Message> {
-        self.unsent.iter().map(|notice| &notice.message).collect()
+    /// Returns the unsent notices, each with its time in front. That time is only calculated now,
+    /// because the clock of the host may have been set since the event.
+    pub(super) fn unsent(&self, calendar: Calendar) -> Vec<Message> {
+        let mut messages = Vec::new();
+        for notice in &self.unsent {
+            let mut message = notice.message.clone();
+            if notice.needs_time {
+                let time = calendar.time(message.at);
+                message.text = message.text.map(|text| format!("{time}: {text}"));
+            }
+            messages.push(message);
+        }
+        messages
     }
 
     pub(super) fn due_at(&self) -> Option<u64> {
@@ -62,6 +76,7 @@ impl Notices {
             message,
             first_mail: next_mail,
             due_at,
+            needs_time: true,
         });
     }
 
@@ -113,9 +128,6 @@ impl Notices {
 #[expect(clippy::wildcard_enum_match_arm, reason = "no other event is a notice")]
 fn message(now: u64, record: &Record) -> Message {
     let mut message = Message::new(now, record);
-    // The mail may wait, so its own date can be later.
-    let time = utc(record.at_ms);
-    message.text = message.text.map(|text| format!("{time}: {text}"));
     let kind = &record.event.kind;
     let words = match kind {
         EventKind::UnplannedRestart => "restarted without a clean stop",

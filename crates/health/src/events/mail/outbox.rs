@@ -8,6 +8,7 @@ use super::topic::Topic;
 use crate::Problem;
 use crate::events::health::{Course, RECONNECTING, Tracker, Troubles};
 use crate::events::{EventKind, Record, Source};
+use crate::times::TimeText;
 use libqdevice::base::{ClusterName, Millis, StoredFault, Time, parse_stored};
 use libqdevice::report::{HealthLevel, Moment};
 use serde::de::DeserializeOwned;
@@ -19,6 +20,7 @@ use std::mem::{replace, take};
 #[derive(Debug)]
 pub struct Outbox {
     source: Source,
+    time_text: TimeText,
     contents: Contents,
     /// Time of the boot on the clock of the contents.
     origin: u64,
@@ -89,6 +91,9 @@ pub struct StoredAlarms<T> {
     /// Whether the daemon was still running. It clears this flag when it stops cleanly.
     #[serde(default)]
     pub running: bool,
+    /// Id of the boot in which the daemon has written the file.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub boot: Option<String>,
     /// 4.0.0-rc.8 has used the name `mail`, and would reject the whole file after a rollback if it
     /// found these contents there.
     #[serde(default, alias = "mail")]
@@ -112,9 +117,10 @@ impl<T: DeserializeOwned> StoredAlarms<T> {
 
 impl Outbox {
     /// Creates an empty outbox. `wall` is the calendar time of `now`.
-    pub fn new(source: Source, now: Time, wall: Moment) -> Self {
+    pub fn new(source: Source, now: Time, wall: Moment, time_text: TimeText) -> Self {
         Self {
             source,
+            time_text,
             contents: Contents::default(),
             origin: wall.0.saturating_sub(now.as_millis()),
             started_at: now,
@@ -146,6 +152,7 @@ impl Outbox {
         StoredAlarms {
             problems,
             running: true,
+            boot: None,
             outbox,
         }
     }
@@ -306,8 +313,12 @@ impl Outbox {
         // An all-clear that the rate limit delays does not go along. Two flapping clusters would
         // otherwise keep ending each other's pause.
         others.retain(|one| !one.open.is_empty());
-        let calendar = Calendar { now: clock, wall };
-        let mail = compose(calendar, &mut due, &others, &notices.unsent());
+        let calendar = Calendar {
+            now: clock,
+            wall,
+            time_text: self.time_text,
+        };
+        let mail = compose(calendar, &mut due, &others, &notices.unsent(calendar));
         let listed = due.into_iter().map(|one| Listed {
             name: one.name.to_owned(),
             open: one.open,

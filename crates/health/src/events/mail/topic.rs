@@ -167,6 +167,13 @@ impl Topic {
         })
     }
 
+    /// Whether the last mail or the news since then mentions a loss of quorum.
+    pub(super) fn has_lacked_quorum(&self) -> bool {
+        let unsent = self.unsent().flat_map(|news| &news.failures);
+        let mut problems = unsent.chain(&self.mailed);
+        problems.any(|(problem, _)| *problem == Problem::NoQuorum)
+    }
+
     fn is_mailed(&self, problem: &Problem, course: Course) -> bool {
         let mut mailed = self.mailed.iter().filter(|(one, _)| one == problem);
         mailed.any(|(_, told)| *told == course || *told == Course::Lasting)

@@ -105,6 +105,9 @@ pub fn signal(record: &Record) -> Option<(&'static str, Structure<'static>)> {
         | EventKind::UnplannedRestart
         | EventKind::DaemonStarted { .. }
         | EventKind::DaemonStopped
+        | EventKind::ClockSet { .. }
+        | EventKind::AbsenceReported(_)
+        | EventKind::VoteWithheld { .. }
         | EventKind::TakeOverRequested
         | EventKind::CertificateSigned
         | EventKind::CertificateRevoked

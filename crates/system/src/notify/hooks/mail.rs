@@ -1,15 +1,21 @@
 //! Hands the mails of the outbox to the mail hook, and returns the results.
 
 use super::run::{Input, Mode, Outcome, Runner};
-use super::{find, results};
+use super::{accounts, find, results};
+use crate::history::HistoryFile;
 use libqdevice::report::HooksReport;
-use qdevice_health::events::Delivery;
+use qdevice_health::events::{Delivery, Mail, Source};
 use std::path::PathBuf;
 use tokio::sync::{mpsc, oneshot, watch};
 
-/// A mail, and the channel for its result. A job without a mail only asks whether there is a mail
-/// hook.
-pub(super) type Job = (Option<Input>, oneshot::Sender<Delivery>);
+#[derive(Debug)]
+pub(super) struct Job {
+    pub(super) source: Source,
+    /// A job without a mail only asks whether there is a mail hook.
+    pub(super) mail: Option<Mail>,
+    pub(super) history: Option<HistoryFile>,
+    pub(super) answer: oneshot::Sender<Delivery>,
+}
 
 /// Returns the index of the hook that gets mails instead of events.
 ///
@@ -30,10 +36,12 @@ pub(super) async fn serve(
     results: watch::Sender<HooksReport>,
     mut jobs: mpsc::Receiver<Job>,
 ) {
-    while let Some((input, answer)) = jobs.recv().await {
+    while let Some(job) = jobs.recv().await {
         let hooks = find::hooks(&path, owner).hooks;
-        let delivery = match (position(&hooks).map(|index| &hooks[index]), input) {
-            (Some(hook), Some(input)) => {
+        let delivery = match (position(&hooks).map(|index| &hooks[index]), job.mail) {
+            (Some(hook), Some(mut mail)) => {
+                accounts::add(&mut mail, job.history).await;
+                let input = Input::of_mail(job.source, mail);
                 let (run, outcome) = runner.run_one(hook, &input, Mode::Retried).await;
                 results.send_modify(|report| results::store(report, [(hook.clone(), run)]));
                 match outcome {
@@ -46,6 +54,6 @@ pub(super) async fn serve(
             (None, _) => Delivery::Disabled,
         };
         // The daemon may be stopping.
-        let _ = answer.send(delivery);
+        let _ = job.answer.send(delivery);
     }
 }

@@ -4,6 +4,7 @@
 //! no other hook. Each run has a time limit. If a hook is too slow, its oldest events are skipped,
 //! and the log says how many. The mail hook gets mails instead of events: see `mail`.
 
+mod accounts;
 mod backlog;
 mod find;
 mod mail;
@@ -13,6 +14,7 @@ mod run;
 
 use super::Records;
 use crate::clock;
+use crate::history::HistoryFile;
 use crate::ipc::Reply;
 use crate::ipc_server::{Question, Then};
 use crate::log::{counted, tell, tell_of};
@@ -59,17 +61,28 @@ pub struct HookControl {
 }
 
 impl HookControl {
-    /// Starts to send the mail that is due, if there is one.
-    pub fn send_mail<'a>(&mut self, outbox: &mut Outbox, troubles: impl FnOnce() -> Troubles<'a>) {
+    /// Starts to send the mail that is due, if there is one. An all-clear gets its account from
+    /// the `history`.
+    pub fn send_mail<'a>(
+        &mut self,
+        outbox: &mut Outbox,
+        history: Option<HistoryFile>,
+        troubles: impl FnOnce() -> Troubles<'a>,
+    ) {
         let now = clock::now();
-        let input = match outbox.poll(now, clock::wall_moment(now), troubles) {
-            Some(Errand::Send(mail)) => Some(Input::of_mail(outbox.source(), mail)),
+        let mail = match outbox.poll(now, clock::wall_moment(now), troubles) {
+            Some(Errand::Send(mail)) => Some(mail),
             Some(Errand::FindHook) => None,
             None => return,
         };
         let (answer, delivery) = oneshot::channel();
         // If hooks are disabled, this drops `answer`.
-        let _ = self.mails.try_send((input, answer));
+        let _ = self.mails.try_send(mail::Job {
+            source: outbox.source(),
+            mail,
+            history,
+            answer,
+        });
         self.delivery = Some(delivery);
     }
 

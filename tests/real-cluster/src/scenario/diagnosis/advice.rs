@@ -73,7 +73,7 @@ fn split(stage: &Stage<'_>) -> Result<Outcome> {
         let server = cluster.qnetd_tool(Side::Ours, &["doctor"])?.stdout;
         let found = "ERROR    Cluster \"test\" is split into n1 | n2: n2 has the vote";
         ensure!(server.contains(found), "{server}");
-        says(cluster, "history", "n1 of cluster test does not have the vote")?;
+        says(cluster, "history", "the arbiter denied n1 the vote")?;
         says(cluster, "explain", "because the arbiter has not chosen this node's partition")?;
         says(cluster, "forecast", "Now: No quorum. This partition was denied the vote by ")?;
         // The only cluster needs no name.

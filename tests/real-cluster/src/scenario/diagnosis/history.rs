@@ -1,4 +1,4 @@
-//! Checks that `history` tells the story of a night, even after every daemon has been restarted.
+//! Checks that `history --events` lists a whole night, even after every daemon has been restarted.
 
 use crate::cluster::{Cluster, EVENT_TIMEOUT, Place};
 use crate::conf::{Conf, Device};
@@ -53,7 +53,7 @@ fn night(stage: &Stage<'_>) -> Result<Outcome> {
         // A node needs no daemon for its history.
         cluster.stop_node(2)?;
         wait_for_service(cluster, &[1])?;
-        let arbiter = cluster.qnetd_tool(Side::Ours, &["history", "test"])?;
+        let arbiter = cluster.qnetd_tool(Side::Ours, &["history", "test", "--events"])?;
         check_order(&arbiter.success("history")?, &ON_ARBITER)?;
         check_order(&history_of(cluster, 2)?, &ON_NODE_2)?;
         check_order(&history_of(cluster, 1)?, &ON_NODE_1)
@@ -63,11 +63,11 @@ fn night(stage: &Stage<'_>) -> Result<Outcome> {
 const ON_ARBITER: [&str; 10] = [
     "This daemon has started",
     "with nodes n1, n2",
-    "Partition n1 of cluster test gets the vote (tie-breaker)",
+    "Partition n1 of cluster test is chosen for the vote (tie-breaker)",
     "n2 of cluster test does not have the vote. The partition with n1 wins",
     "with nodes n1, n2",
     "has disconnected",
-    "Partition n2 of cluster test gets the vote",
+    "Partition n2 of cluster test is chosen for the vote",
     "This daemon has been told to stop",
     "This daemon has started",
     "because its daemon has stopped cleanly",
@@ -91,7 +91,8 @@ const ON_NODE_1: [&str; 3] = [
 ];
 
 fn history_of(cluster: &Cluster, node: u32) -> Result<String> {
-    let history = cluster.qdevice_tool(node, Side::Ours, &["history", "--since", "1h"])?;
+    let history =
+        cluster.qdevice_tool(node, Side::Ours, &["history", "--events", "--since", "1h"])?;
     history.success("history")
 }
 

@@ -1,11 +1,14 @@
 //! The mails of n1, n2 and the arbiter, judged by the codes in their JSON.
 
-use super::mailbox::{Mailbox, no_troubles, records};
+use super::mailbox::{Mailbox, no_troubles, records, wall};
 use super::sight::{ARBITER, N1, N2, RING};
 use super::world::{APPEARED, HEALTHY_CLUSTER, World, node_report, of_cluster, troubles};
-use crate::events::{ClusterHealth, Delivery, Event, EventKind, NodeHealth, Source};
+use crate::events::{
+    ClusterHealth, Delivery, Errand, Event, EventKind, NodeHealth, Outbox, Record, Source,
+};
+use crate::times::utc;
 use libqdevice::base::{ClusterName, NodeId, NodeName, Time};
-use libqdevice::report::{ConfiguredNode, ConnectionState};
+use libqdevice::report::{ConfiguredNode, ConnectionState, Moment};
 use serde_json::{Value, json};
 
 const NONE: [&str; 3] = [""; 3];
@@ -181,6 +184,24 @@ fn unplanned_restart_is_explained_with_its_time() {
     assert!(
         mail.text
             .starts_with("2027-01-15 08:01:05 UTC: This daemon"),
+        "{mail:?}"
+    );
+}
+
+#[test]
+fn restart_time_follows_corrected_clock() {
+    let at = |seconds: u64| Time::from_millis(seconds * 1_000);
+    let behind = Moment(wall(at(0)).0 - 3_000_000);
+    let mut outbox = Outbox::new(Source::Qnetd, at(0), behind, utc);
+    outbox.poll(at(0), behind, no_troubles);
+    outbox.on_delivery(at(0), Delivery::Accepted);
+    let event = EventKind::UnplannedRestart.into();
+    outbox.note(at(0), &Record::new(Source::Qnetd, 1, behind.0, event));
+    let Some(Errand::Send(mail)) = outbox.poll(at(30), wall(at(30)), no_troubles) else {
+        panic!("no mail is due");
+    };
+    assert!(
+        mail.text.starts_with("2027-01-15 08:00:00 UTC: "),
         "{mail:?}"
     );
 }

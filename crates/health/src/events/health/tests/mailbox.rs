@@ -3,6 +3,7 @@
 use crate::events::{
     Delivery, Errand, Event, EventKind, Mail, Outbox, Record, Source, StoredAlarms, Troubles,
 };
+use crate::times::utc;
 use libqdevice::base::Time;
 use libqdevice::report::Moment;
 use serde::de::DeserializeOwned;
@@ -29,7 +30,7 @@ impl Mailbox {
     pub(super) fn new(source: Source) -> Self {
         let start = Time::default();
         let mut mailbox = Self {
-            outbox: Outbox::new(source, start, wall(start)),
+            outbox: Outbox::new(source, start, wall(start), utc),
             server: (Delivery::Accepted, 0),
             answer: None,
             mails: Vec::new(),
@@ -97,7 +98,7 @@ impl Mailbox {
     pub(super) fn start<T: DeserializeOwned>(&mut self, now: Time) -> T {
         let stored = StoredAlarms::<T>::from_text(&self.file).unwrap();
         let is_unplanned = stored.running;
-        self.outbox = Outbox::new(self.outbox.source(), now, wall(now));
+        self.outbox = Outbox::new(self.outbox.source(), now, wall(now), utc);
         self.answer = None;
         let problems = self.outbox.restore(now, stored);
         if is_unplanned {

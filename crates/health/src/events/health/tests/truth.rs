@@ -17,6 +17,11 @@ pub(super) fn is_true(subject: &str, host: usize, sights: [Option<Sight>; 2]) ->
     };
     let is_split = known().any(|sight| !sight.links[RING]);
     let has_quorum = known().any(|sight| sight.is_quorate());
+    let claim = match claim.strip_prefix("quorum is back, but ") {
+        Some(_) if !has_quorum => return false,
+        Some(rest) => rest,
+        None => claim,
+    };
     let is_healthy = !is_missing(N1) && !is_missing(N2) && !is_split;
     if claim.contains("all clear") || level == "ok)" {
         return headline == "all clear (ok)" && is_healthy;
@@ -76,5 +81,15 @@ fn false_subjects_are_found() {
     ] {
         let subject = format!("cluster K: {subject}");
         assert_eq!(is_true(&subject, N1, sight(links)), expected, "{subject}");
+    }
+}
+
+#[test]
+fn return_of_quorum_needs_quorum() {
+    for has_vote in [true, false] {
+        let links = [true, false, false];
+        let sights = [Some(Sight { links, has_vote }), None];
+        let subject = "cluster K: quorum is back, but n2 is down (degraded)";
+        assert_eq!(is_true(subject, N1, sights), has_vote);
     }
 }

@@ -2,6 +2,7 @@
 //!
 //! With `MAILBOXES=DIR`, each scenario leaves its mailboxes there for reading.
 
+mod incident;
 mod long_token;
 mod operation;
 mod site;
@@ -28,6 +29,11 @@ pub(super) fn scenarios() -> Vec<Scenario> {
             "alarms-long-token",
             "node 1 loses its power with token: 30000, and nobody claims that it is alive",
             long_token::power_loss,
+        ),
+        scenario(
+            "alarms-incident",
+            "node 2 dies, the arbiter host loses power, and history and mail tell that night",
+            incident::night,
         ),
         scenario(
             "alarms-lost-cluster",

@@ -1,0 +1,161 @@
+//! The winners of the vote, and the reasons why it had to wait.
+
+use super::entry::{Entry, between};
+use super::incident::{Fact, Step, Wait};
+use libqdevice::base::{NodeId, Vote, VoteReason};
+use libqdevice::report::Moment;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The votes of one process.
+#[derive(Debug, Default)]
+pub(super) struct Votes {
+    holders: BTreeSet<NodeId>,
+    /// The nodes that wait for a decision, and since when.
+    waiting: BTreeMap<NodeId, Moment>,
+    /// The partition that the arbiter has chosen, until it has the vote.
+    choice: Option<Choice>,
+    /// The partition that has got the vote last.
+    winners: Vec<NodeId>,
+}
+
+#[derive(Debug)]
+struct Choice {
+    at: Moment,
+    nodes: Vec<NodeId>,
+    reason: String,
+    /// The waits before the choice.
+    waits: Vec<(Wait, u64)>,
+    /// The reason for the wait after it.
+    wait: Wait,
+    /// When the last node of the partition got the vote, if that was after the choice.
+    granted_at: Option<Moment>,
+}
+
+impl Votes {
+    /// Handles a vote that the arbiter has sent.
+    pub(super) fn on_sent(&mut self, node: NodeId, entry: &Entry) {
+        self.record(node, entry);
+        if let Some(choice) = &mut self.choice {
+            if choice.nodes.contains(&node) && self.holders.contains(&node) {
+                choice.granted_at.get_or_insert(entry.at_ms);
+            }
+        }
+    }
+
+    /// Handles a change of the vote that this node casts. `members` is its partition.
+    pub(super) fn on_cast(
+        &mut self,
+        node: NodeId,
+        members: Vec<NodeId>,
+        entry: &Entry,
+    ) -> Option<Step> {
+        let since = self.waiting.get(&node).copied();
+        self.record(node, entry);
+        let (at, reason) = (entry.at_ms, entry.reason().to_owned());
+        if entry.new == Vote::Ack.word() {
+            let waits = Vec::from_iter(since.and_then(|since| waited(Wait::Decision, since, at)));
+            self.grant(at, members, reason, waits)
+        } else if entry.new == Vote::Nack.word() {
+            let is_news = !self.winners.is_empty() || reason == VoteReason::ServerDecision.word();
+            self.winners.clear();
+            let (nodes, fact) = (vec![node], Fact::Denied(reason));
+            is_news.then_some(Step { at, nodes, fact })
+        } else {
+            None
+        }
+    }
+
+    fn record(&mut self, node: NodeId, entry: &Entry) {
+        self.on_disconnect(node);
+        if entry.new == Vote::Ack.word() {
+            self.holders.insert(node);
+        } else if entry.new != Vote::Nack.word() {
+            self.waiting.insert(node, entry.at_ms);
+        }
+    }
+
+    pub(super) fn on_disconnect(&mut self, node: NodeId) {
+        self.holders.remove(&node);
+        self.waiting.remove(&node);
+    }
+
+    /// Handles a new choice of the arbiter. Returns the steps that end with it.
+    pub(super) fn on_choice(&mut self, entry: &Entry) -> Vec<Step> {
+        let at = entry.at_ms;
+        let mut steps = Vec::from_iter(self.abandon(at));
+        let (nodes, reason) = (entry.nodes.clone(), entry.reason().to_owned());
+        if nodes.is_empty() {
+            self.winners.clear();
+            let fact = Fact::Denied(reason);
+            steps.push(Step { at, nodes, fact });
+            return steps;
+        }
+        let since = nodes.iter().filter_map(|node| self.waiting.get(node)).min();
+        self.choice = Some(Choice {
+            at,
+            waits: Vec::from_iter(since.and_then(|since| waited(Wait::Reports, *since, at))),
+            nodes,
+            reason,
+            wait: Wait::Withdrawal,
+            granted_at: None,
+        });
+        steps
+    }
+
+    pub(super) const fn on_withheld(&mut self, holder: NodeId) {
+        if let Some(choice) = &mut self.choice {
+            choice.wait = Wait::Expiry(holder);
+        }
+    }
+
+    /// Returns the step of a choice whose nodes have got the vote before this time.
+    pub(super) fn settle(&mut self, now: Moment) -> Option<Step> {
+        let choice = self.choice.take_if(|choice| {
+            // The arbiter sends no new vote to a node that keeps it. Right after the choice, the
+            // event that takes the old vote away may still follow.
+            let has_kept = between(choice.at, now) >= SHORTEST_WAIT_MS
+                && choice.nodes.iter().any(|node| self.holders.contains(node));
+            choice.granted_at.is_some() || has_kept
+        })?;
+        let (at, mut waits) = (choice.granted_at.unwrap_or(choice.at), choice.waits);
+        waits.extend(waited(choice.wait, choice.at, at));
+        self.grant(at, choice.nodes, choice.reason, waits)
+    }
+
+    /// Ends the wait of the chosen partition without the vote.
+    fn abandon(&mut self, at: Moment) -> Option<Step> {
+        let choice = self.choice.take()?;
+        let wait = waited(choice.wait, choice.at, at)?;
+        // The account has this wait now, so the next choice must not count it again.
+        for since in self.waiting.values_mut() {
+            *since = at;
+        }
+        Some(Step {
+            at: choice.at,
+            nodes: choice.nodes,
+            fact: Fact::NotGranted(vec![wait]),
+        })
+    }
+
+    /// Returns the step for a vote, unless the same nodes have merely kept it.
+    fn grant(
+        &mut self,
+        at: Moment,
+        nodes: Vec<NodeId>,
+        reason: String,
+        waits: Vec<(Wait, u64)>,
+    ) -> Option<Step> {
+        let is_news = self.winners != nodes || !waits.is_empty();
+        self.winners.clone_from(&nodes);
+        let fact = Fact::Granted(reason, waits);
+        is_news.then_some(Step { at, nodes, fact })
+    }
+}
+
+/// Returns a wait with its duration. `None` if it is too short to be worth mentioning.
+fn waited(wait: Wait, since: Moment, until: Moment) -> Option<(Wait, u64)> {
+    let millis = between(since, until);
+    (millis >= SHORTEST_WAIT_MS).then_some((wait, millis))
+}
+
+const SHORTEST_WAIT_MS: u64 = 1_000;
