@@ -236,6 +236,11 @@ fn ask_files(
         }));
     }
     let socket = daemon.socket().to_owned();
+    let (daemon_socket, state_file) = (socket.clone(), site.options.settings.state_file.clone());
+    questions.push(ask("the history", move || {
+        let source = qdevice_health::events::Source::Qnetd;
+        doctor::check_history(source, &state_file, &daemon_socket)
+    }));
     questions.push(ask("the hooks directory", move || {
         doctor::check_hooks(&hooks, crate::command_line::NAME, &socket)
     }));

@@ -86,6 +86,7 @@ fn history_leaves_the_last_free_space() {
         testbed.start_arbiter().unwrap();
         let reason = format!("the history needs {needed} KiB");
         until_shown(&testbed, &["-s", "--json"], &reason);
+        until_shown(&testbed, &["doctor"], "Cannot write the history");
         assert_eq!(fs::metadata(&history).unwrap().len(), history_size);
     }
 }
