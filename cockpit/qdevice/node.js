@@ -1,6 +1,6 @@
 // @ts-check
 import {
-    $, Daemon, act, fact, fix, h, queued, readHistory, redraw, report, showEvents, showSentences,
+    $, Daemon, act, fact, fix, h, queued, readHistory, redraw, report, showEntries, showSentences,
     starts, withPort,
 } from "./page.js";
 /** @typedef {{severity: string, code?: string, text: string, remedy?: string}} Finding */
@@ -109,7 +109,7 @@ function showTable(/** @type {HTMLElement} */ body, /** @type {string[][]} */ ro
 }
 
 const showHistory = queued(async () => {
-    showEvents((await readHistory(TOOL)).events);
+    showEntries(await readHistory(TOOL), refresh);
 });
 
 /** Replaces the obsolete problems and forecast with the finding of `status`, and checks again. */

@@ -1,7 +1,7 @@
 // @ts-check
 import {
     $, Daemon, act, batched, cockpit, entry, fact, fix, h, queued, readHistory, redraw, report,
-    showEvents, showSentences, starts, values, withPort,
+    showEntries, showSentences, starts, values, withPort,
 } from "./page.js";
 import { count, label, lost, read } from "./model.js";
 import { draw } from "./picture.js";
@@ -222,6 +222,7 @@ const historyTitle = () => `History of ${historyOf() ?? "this arbiter"}`;
 function resetHistory() {
     $("history-title").textContent = historyTitle();
     $("history").replaceChildren();
+    $("cut").hidden = true;
     showHistory();
 }
 
@@ -229,9 +230,9 @@ function resetHistory() {
 const showHistory = queued(async () => {
     if (manager === undefined) return;
     const name = historyOf();
-    const { events, hasEvents } = await readHistory(TOOL, ...name === undefined ? [] : [name]);
-    if (!hasEvents && manager && name !== undefined) events.push(...await decisions(name));
-    if (name === historyOf()) showEvents(events);
+    const past = await readHistory(TOOL, ...name === undefined ? [] : [name]);
+    if (!past.isReadable && manager && name !== undefined) past.entries.push(...await decisions(name));
+    if (name === historyOf()) showEntries(past, refresh);
 });
 
 /** Returns the latest decisions with a new result, newest first. */

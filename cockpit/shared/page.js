@@ -2,8 +2,8 @@
 /** Helpers of both pages. */
 
 const PAUSE_MS = 1000, POLL_MS = 5000, TIMEOUT_MS = 10_000;
-/** Number of events that the history shows. */
-const EVENTS = 20;
+/** Number of entries that the history shows at first, and that each request for older ones adds. */
+const ENTRIES = 10;
 
 /** @type {any} */
 export const cockpit = /** @type {any} */ (window).cockpit;
@@ -120,46 +120,66 @@ export function showSentences(/** @type {HTMLElement} */ parent, /** @type {stri
     redraw(parent, texts, text => h("p", {}, text));
 }
 
-/** @typedef {{at_ms: number, sentence: string, event?: string}} Event */
+/**
+ * An event, or the account of an incident. `time` is in the time zone of the host.
+ * @typedef {{at_ms: number, sentence: string, event?: string, time?: string}} Entry
+ */
 
-const isGap = (/** @type {Event} */ { event }) => event === "events-missed";
+const isGap = (/** @type {Entry} */ { event }) => event === "events-missed";
 
-/** Returns an entry of a list of events. */
-export function entry(/** @type {Event} */ event) {
-    const time = h("time", {}, new Date(event.at_ms).toLocaleString());
-    return h("li", { className: isGap(event) ? "gap" : "" }, time, h("span", {}, event.sentence));
+/** Formats a moment as the tools do, but in the time zone of the browser. */
+function timeText(/** @type {number} */ millis) {
+    const offset = -new Date(millis).getTimezoneOffset(), minutes = Math.abs(offset);
+    const digits = String(Math.floor(minutes / 60) * 100 + minutes % 60).padStart(4, "0");
+    const local = new Date(millis + offset * 60_000).toISOString().slice(0, 19).replace("T", " ");
+    return `${local} ${offset ? (offset < 0 ? "-" : "+") + digits : "UTC"}`;
 }
 
-/** Shows the events of the history. */
-export function showEvents(/** @type {Event[]} */ events) {
-    const list = $("history");
-    if (events.length) redraw(list, events, entry);
-    else list.replaceChildren(h("li", { className: "none" }, "No events in the last week."));
+/** Returns an element of a list of entries. */
+export function entry(/** @type {Entry} */ item) {
+    const time = h("time", {}, item.time ?? timeText(item.at_ms));
+    return h("li", { className: isGap(item) ? "gap" : "" }, time, h("span", {}, item.sentence));
 }
 
-/** Period that was enough to fill the list when the history was last read. 0 if it was not full. */
-let filled = { operands: "", minutes: 0 };
+/** Number of entries that the user has asked for, and the operands to which it applies. */
+let wanted = { operands: "", count: ENTRIES };
 
 /**
- * Returns the latest events of the lasting history, newest first.
+ * Shows the entries of the history.
+ * @param {{entries: Entry[], hasOlder: boolean}} history
+ * @param {() => void} reload
+ */
+export function showEntries({ entries, hasOlder }, reload) {
+    const list = $("history");
+    if (entries.length) redraw(list, entries, entry);
+    else list.replaceChildren(h("li", { className: "none" }, "The history has no incidents."));
+    $("cut").hidden = !hasOlder;
+    $("older").onclick = () => {
+        wanted.count += ENTRIES;
+        reload();
+    };
+}
+
+/**
+ * Returns the latest incidents of the lasting history and the lines between them, newest first.
  * @param {string} tool
  * @param {string[]} operands
- * @returns {Promise<{events: Event[], hasEvents: boolean}>}
+ * @returns {Promise<{entries: Entry[], hasOlder: boolean, isReadable: boolean}>}
  */
 export async function readHistory(tool, ...operands) {
-    // A week of a busy arbiter has many megabytes, so ask only for the period that is shown.
-    const isFilled = filled.minutes > 0 && filled.operands === String(operands);
-    const since = isFilled ? `${filled.minutes}m` : "7d";
-    /** @type {{at_ms?: number, events?: Event[]}} */
-    const reply = await report(tool, "history", "--since", since, "--", ...operands);
-    const now = reply.at_ms ?? Date.now();
+    if (wanted.operands !== String(operands)) wanted = { operands: String(operands), count: ENTRIES };
+    /**
+     * @type {{incidents?: {began_ms: number, time: string, sentences: string[]}[], notes?: Entry[],
+     *         events?: Entry[], has_older?: boolean}}
+     */
+    const reply = await report(tool, "history", "-n", String(wanted.count), "--", ...operands);
     const sentence = `Cannot read the history. To see why, run ${tool} history`;
-    const failure = { at_ms: now, event: "events-missed", sentence };
-    const events = (reply.events ?? [failure]).slice(-EVENTS).reverse();
-    const minutes = events.length < EVENTS ? 0 : (now - events[EVENTS - 1].at_ms) / 60_000 + 1;
-    filled = { operands: String(operands), minutes: Math.ceil(minutes) };
-    if (isFilled && !minutes) return readHistory(tool, ...operands);
-    return { events, hasEvents: !events.every(isGap) };
+    const { incidents = [], events = [], has_older: hasOlder = false } = reply;
+    const notes = reply.notes ?? [{ at_ms: Date.now(), event: "events-missed", sentence }];
+    const accounts = incidents.map(({ began_ms, time, sentences }) =>
+        ({ at_ms: began_ms, time, sentence: sentences.join(" ") }));
+    const entries = [...notes, ...accounts].sort((one, other) => one.at_ms - other.at_ms).reverse();
+    return { entries, hasOlder, isReadable: !events.every(isGap) };
 }
 
 /** Returns the values of D-Bus properties without their types. */

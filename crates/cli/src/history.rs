@@ -1,6 +1,7 @@
 //! The command `history`: the incidents and events in a daemon's history file, which needs no
 //! running daemon.
 
+use crate::accounts::Accounts;
 use crate::table::Layout;
 use crate::tool::{Exit, print, print_json};
 use crate::{since, words};
@@ -87,6 +88,8 @@ pub struct Timeline {
 struct Report<'a, T> {
     #[serde(flatten)]
     of_daemon: T,
+    #[serde(flatten)]
+    accounts: Accounts<'a>,
     events: Vec<&'a RawValue>,
 }
 
@@ -169,6 +172,7 @@ impl Timeline {
         let events = self.excerpt.events.iter();
         Report {
             of_daemon: report,
+            accounts: Accounts::of(&self.excerpt),
             events: events
                 .filter_map(|line| serde_json::from_str(line).ok())
                 .collect(),

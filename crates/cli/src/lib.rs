@@ -4,6 +4,7 @@
 //! For the options of the C tools, output and exit codes are the same as theirs. Most other
 //! commands need a daemon that supports JSON, which the C daemons do not.
 
+pub mod accounts;
 pub mod change;
 pub mod cli;
 pub mod command_line;

@@ -7,6 +7,7 @@ use libqdevice::report::{
     ClusterList, DeviceReport, ForcedEnd, ForcedState, Heading, HealthLevel, HealthState,
     HeuristicsRun, History, Moment, QuorumView, SCHEMA, ServerReport, WhatIf,
 };
+use qdevice_cli::accounts::Accounts;
 use qdevice_health::events::{self, Event, Source};
 use qdevice_health::forecast::Forecast;
 use schemars::generate::SchemaSettings;
@@ -64,6 +65,7 @@ pub(crate) fn text() -> String {
     let event = event(generator);
     let mut events = generator.subschema_for::<Vec<StoredEvent>>().to_value();
     events["description"] = json!("The events, oldest first. Only `history --json` has them.");
+    let accounts = Accounts::json_schema(generator).to_value();
     let mut definitions = generator.take_definitions(true);
     let mut all = Vec::new();
     for (name, report) in reports.concat() {
@@ -72,6 +74,9 @@ pub(crate) fn text() -> String {
         report["properties"]["schema"] = json!({"const": SCHEMA});
         if WITH_EVENTS.contains(&name) {
             report["properties"]["events"] = events.clone();
+            for (field, rule) in accounts["properties"].as_object().into_iter().flatten() {
+                report["properties"][field] = rule.clone();
+            }
         }
         definitions.insert(name.to_owned(), report);
         all.push(name);

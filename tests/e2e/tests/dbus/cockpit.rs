@@ -177,10 +177,9 @@ fn unusual_names_are_shown_like_others() {
         browser.until(&format!(
             "document.getElementById('name').textContent === '{name}'"
         ));
-        browser.until_shown(
-            "#history",
-            &format!("10.0.0.2 of cluster {name} has connected"),
-        );
+        browser.until_shown("#history-title", name);
+        // The tool would fail if it had not understood the name.
+        browser.until_shown("#history", "This daemon has started");
         browser.click("#what-if", 1);
         browser.until(&why("10.0.0.1 and 10.0.0.2 would have the vote"));
     }

@@ -8,6 +8,8 @@ use crate::cockpit_host::{
 use crate::{QNETD, ROOT};
 use e2e::stage::{TOGETHER, Testbed};
 use libqdevice::base::RingId;
+use qdevice_health::events::{Event, EventKind, Source};
+use qdevice_system::history::HistoryFile;
 use serde_json::{Value, json};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -144,21 +146,27 @@ fn compare_node(browser: &mut Browser, access: Access, fact: &str) {
     });
 }
 
-/// Waits until the page shows the latest events of `history` with date and time, newest first.
+/// Waits until the page shows the latest entries of `history` with their times, newest first.
 fn compare_history(browser: &mut Browser, tool: &str, args: &[&str]) {
     browser.until_current(|| {
-        let history = json_of(tool, &[&["history"], args].concat());
-        let events: Vec<&Value> = list(&history["events"]).iter().rev().take(20).collect();
-        assert!(events.len() > 1, "{history}");
-        let sentences: Vec<&str> = events
-            .iter()
-            .map(|event| text(&event["sentence"]))
-            .collect();
+        let history = json_of(tool, &[&["history", "-n", "10"], args].concat());
+        let mut entries = Vec::new();
+        for note in list(&history["notes"]) {
+            let sentence = text(&note["sentence"]).to_owned();
+            entries.push((note["at_ms"].as_u64(), &note["time"], sentence));
+        }
+        for incident in list(&history["incidents"]) {
+            let sentences: Vec<&str> = list(&incident["sentences"]).iter().map(text).collect();
+            let began = incident["began_ms"].as_u64();
+            entries.push((began, &incident["time"], sentences.join(" ")));
+        }
+        entries.sort_by_key(|(at, ..)| *at);
+        entries.reverse();
+        let sentences: Vec<&str> = entries.iter().map(|(.., words)| words.as_str()).collect();
         format!(
-            "{} && document.querySelector('#history time').textContent
-                === new Date({}).toLocaleString()",
+            "{} && document.querySelector('#history time').textContent === {}",
             has_texts("#history span", &sentences),
-            events[0]["at_ms"]
+            entries[0].1
         )
     });
 }
@@ -243,7 +251,7 @@ fn follow_cluster(access: Access) {
     compare_history(&mut browser, "qnetd-tool", &["loopback"]);
     testbed.ask_arbiter("shutdown").unwrap();
     browser.until_shown("#server", "not running");
-    browser.until_shown("#history li", "This daemon has been told to stop");
+    browser.until_shown("#history li", "the arbiter was stopped cleanly");
     browser.run("window.isOld = true; location.hash = '#/'; location.reload()");
     browser.until("!window.isOld");
     compare_history(&mut browser, "qnetd-tool", &[]);
@@ -261,6 +269,30 @@ fn pages_follow_cluster_without_access() {
     if is_inside("cockpit_status::pages_follow_cluster_without_access") {
         follow_cluster(Access::Limited);
     }
+}
+
+#[test]
+fn cut_history_can_show_older_entries() {
+    if !is_inside("cockpit_status::cut_history_can_show_older_entries") {
+        return;
+    }
+    let (_bus, testbed, _clusters) = arbiter_with(&[]);
+    let state = testbed.arbiter_socket().with_file_name("arbiter.state");
+    let file = HistoryFile::beside(state.to_str().unwrap(), Source::Qnetd).unwrap();
+    for number in 0..12 {
+        let event = Event {
+            text: Some(format!("number {number}.")),
+            ..EventKind::CertificateSigned.into()
+        };
+        file.add(&event).unwrap();
+    }
+    let (mut browser, _cockpit) = open("qnetd", "");
+    let _root = gain_access(&mut browser);
+    browser.until_shown("#cut", "Older entries are not shown");
+    browser.until("document.querySelectorAll('#history li').length === 10");
+    browser.click("#older", 1);
+    browser.until_shown("#history", "Signed number 0.");
+    browser.until("document.getElementById('cut').hidden");
 }
 
 #[test]

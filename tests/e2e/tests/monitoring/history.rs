@@ -1,6 +1,6 @@
 //! Tests the options of `history`, and a history on a disk that is nearly full.
 
-use super::{our_testbed, server, tool};
+use super::{json, our_testbed, server, tool};
 use e2e::stage::Testbed;
 use std::fs::{self, File};
 use std::process::Command;
@@ -44,6 +44,10 @@ fn options_select_incidents_and_events() {
     testbed.split_two().unwrap();
     let story = until_shown(&testbed, &["history"], "had no quorum on node2 from ");
     assert!(story.contains("split into (node1) and (node2)"), "{story}");
+    let report = json(&server(&testbed, &["history", "--json", "-n", "1"]));
+    let outage = report["incidents"][0]["outages"].as_array().unwrap().last();
+    assert_eq!(outage.unwrap()["node"], 2, "{report}");
+    assert_eq!(report["has_older"], true, "{report}");
     let events = server(&testbed, &["history", "--events", "--since", "-1h"]);
     assert!(events.contains("is chosen for the vote"), "{events}");
     let latest = server(&testbed, &["history", "--events", "-n", "2"]);
