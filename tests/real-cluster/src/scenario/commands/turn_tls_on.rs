@@ -6,7 +6,7 @@ use crate::conf::{CLUSTER, Conf, Device};
 use crate::interrupt;
 use crate::scenario::steps::administrator::{enrol_two_nodes, run_tool};
 use crate::scenario::steps::commands::{
-    STOP, both_join, conf_of, expect_no_change, expect_warning, on_node, type_on,
+    STOP, conf_of, expect_no_change, expect_state, expect_warning, on_node, type_on,
 };
 use crate::scenario::steps::partitions::wait_for_survivor;
 use crate::scenario::steps::timing::time_inquorate;
@@ -52,7 +52,7 @@ fn without_certificates(stage: &Stage<'_>) -> Result<Outcome> {
         let before = conf_of(cluster, 1)?;
         expect_warning(cluster, 1, &join, "Run this command on every node now")?;
         ensure!(conf_of(cluster, 1)? == before, "a dry run has changed n1");
-        turn_on(cluster, &join)
+        turn_on(cluster, &join, "voting")
     })
 }
 
@@ -63,7 +63,7 @@ fn with_certificates(stage: &Stage<'_>) -> Result<Outcome> {
         let report = on_node(cluster, 1, "join")?.to_string();
         ensure!(report.contains("sets tls: off"), "{report}");
         let join = join_of(cluster, &proposed_token(cluster, "doctor")?)?;
-        turn_on(cluster, &join)
+        turn_on(cluster, &join, "voting")
     })
 }
 
@@ -76,7 +76,7 @@ fn locked_out(stage: &Stage<'_>) -> Result<Outcome> {
             && systemctl restart corosync-qnetd";
         run_tool(cluster, cluster.qnetd_host(), require)?;
         let join = join_of(cluster, &proposed_token(cluster, "status")?)?;
-        turn_on(cluster, &join)
+        turn_on(cluster, &join, "waiting")
     })
 }
 
@@ -114,10 +114,12 @@ fn join_of(cluster: &Cluster, arguments: &str) -> Result<String> {
     Ok(join.with_context(|| output.clone())?.to_owned())
 }
 
-/// Joins one node after the other. Both must then use TLS, and never have lost quorum.
-fn turn_on(cluster: &Cluster, join: &str) -> Result<()> {
+/// Joins one node after the other. Both must then use TLS, and never have lost quorum. `between`
+/// is the state after the first node.
+fn turn_on(cluster: &Cluster, join: &str, between: &str) -> Result<()> {
     let began = Moment::now();
-    both_join(cluster, join)?;
+    expect_state(&on_node(cluster, 1, join)?, between)?;
+    expect_state(&on_node(cluster, 2, join)?, "voting")?;
     cluster.wait_for_all_votes()?;
     let list = run_tool(cluster, cluster.qnetd_host(), "corosync-qnetd-tool -l -v")?;
     ensure!(list.matches("certificate verified").count() == 2, "{list}");
