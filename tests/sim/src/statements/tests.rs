@@ -114,7 +114,7 @@ fn only_namesake_with_certificate_is_a_problem() {
                 ..Namesake::plain(0, Algorithm::FfSplit)
             }),
         }];
-        let phrase = "stop corosync-qdevice on all nodes of the copy";
+        let phrase = "is refusing a second cluster";
         assert_eq!(holds(phrase, Speaker::Arbiter(0), &truth(&world)), is_copy);
     }
 }
