@@ -2,6 +2,7 @@
 
 use super::{json, our_testbed, server, tool};
 use e2e::stage::Testbed;
+use libqdevice::report::Code;
 use std::fs::{self, File};
 use std::process::Command;
 use test_support::namespaces::{IsolatedTest, empty};
@@ -92,5 +93,23 @@ fn history_leaves_the_last_free_space() {
         until_shown(&testbed, &["-s", "--json"], &reason);
         until_shown(&testbed, &["doctor"], "Cannot write the history");
         assert_eq!(fs::metadata(&history).unwrap().len(), history_size);
+
+        // The fix is to free up space, after which the daemon writes its next event.
+        let code = format!(r#""code":"{}""#, Code::History.word());
+        let report = until_shown(&testbed, &["doctor", "--json"], &code);
+        assert!(report.contains("free up disk space"), "{report}");
+        for file in [history.with_file_name("other"), history.clone()] {
+            fs::remove_file(file).unwrap();
+        }
+        testbed.start_two().unwrap();
+        let is_cured = |testbed: &Testbed| {
+            let (report, ..) = tool(
+                "qnetd-tool",
+                &testbed.arbiter_socket(),
+                &["doctor", "--json"],
+            );
+            report.contains(r#""code":"#) && !report.contains(&code)
+        };
+        testbed.until("a writable history", is_cured).unwrap();
     }
 }
