@@ -65,9 +65,11 @@ impl HistoryFile {
             let mut items = incidents::derive(self.source, entries, now.at_ms);
             items.sort_by_key(Item::changed_at);
             let horizon = scan.horizon(&items);
-            items.retain(|item| query.overlaps(item) && Some(item.changed_at()) > horizon);
-            if horizon.is_none() || horizon < query.since || items.len() >= limit {
-                return Ok(scan.into_excerpt(items, horizon.is_some() && horizon >= query.since));
+            let is_cut = horizon.is_some() && horizon >= query.since;
+            let is_complete = |item: &Item| !is_cut || Some(item.changed_at()) > horizon;
+            items.retain(|item| query.overlaps(item) && is_complete(item));
+            if !is_cut || items.len() >= limit {
+                return Ok(scan.into_excerpt(items, is_cut));
             }
             (depth, width) = (depth.saturating_mul(4), width.saturating_mul(4));
         }
@@ -196,9 +198,6 @@ impl<'a> Scan<'a> {
             None => &mut self.daemon,
             Some(name) => {
                 let is_new = !self.clusters.contains_key(name);
-                if is_new && is_early && self.query.cluster.is_none() {
-                    return;
-                }
                 if is_new && counts && self.clusters.len() >= self.width {
                     self.crowded_at = Some(at);
                     return;
@@ -232,8 +231,12 @@ impl<'a> Scan<'a> {
         let mut first_ends = BTreeMap::new();
         for item in items {
             if let Item::Incident(incident) = item {
-                let end = first_ends.entry(incident.cluster.as_str());
-                end.or_insert(incident.changed_at);
+                // One that has not ended reaches into the wanted time, however old its last change.
+                let end = match (incident.ended_at(), self.query.since) {
+                    (None, Some(since)) => incident.changed_at.max(since),
+                    _ => incident.changed_at,
+                };
+                first_ends.entry(incident.cluster.as_str()).or_insert(end);
             }
         }
         let mut horizon = self.crowded_at.max(self.daemon.cut_at);

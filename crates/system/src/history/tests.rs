@@ -304,6 +304,35 @@ fn limited_search_agrees_with_a_full_one() {
 }
 
 #[test]
+fn since_shows_older_incident_without_an_end() {
+    for repeats in [1, 500] {
+        let dir = TempDir::new().unwrap();
+        let file = file_in(&dir, 1 << 30);
+        let quorum = "inquorate";
+        let loss = Event {
+            node: Some(NodeId(1)),
+            ..of("down", EventKind::QuorumReported { quorum })
+        };
+        let mut text = Vec::new();
+        for millis in 0..repeats {
+            line::write_event(&mut text, stamp(millis), &loss).unwrap();
+        }
+        file.append(&text).unwrap();
+        let now = write_outages(&file, vec!["loud"; 100]);
+        for cluster in [None, Some("down")] {
+            let query = Query {
+                cluster,
+                since: Some(now.at_ms),
+                ..Query::default()
+            };
+            let items = file.search_at(query, now).unwrap().items;
+            let starts: Vec<Moment> = items.iter().map(Item::began_at).collect();
+            assert_eq!(starts, [Moment(0)], "{repeats} {query:?}");
+        }
+    }
+}
+
+#[test]
 fn latest_incidents_need_only_the_end() {
     let dir = TempDir::new().unwrap();
     let file = file_in(&dir, 1 << 30);
