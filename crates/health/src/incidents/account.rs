@@ -123,6 +123,8 @@ impl Writer<'_> {
                 matches!(step.fact, Fact::DaemonDied { started_at, .. } if started_at == step.at);
             let when = if is_undated {
                 "Before its start at"
+            } else if step.is_learnt_late {
+                "At some time before"
             } else {
                 "At"
             };

@@ -263,7 +263,9 @@ impl Cluster {
             }
         }
         let parts = self.partitions();
-        if parts.len() > 1 && !is_first && !before.is_subset(&members) {
+        if is_first {
+            self.steps.add_left_unseen(at, missing);
+        } else if parts.len() > 1 && !before.is_subset(&members) {
             self.steps.add_split(at, parts);
         } else {
             self.steps.add_left(at, missing);

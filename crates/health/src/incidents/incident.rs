@@ -55,6 +55,19 @@ pub struct Step {
     /// The nodes that the fact is about. Empty if it is about the daemon or the whole cluster.
     pub nodes: Vec<NodeId>,
     pub fact: Fact,
+    /// Whether the fact happened at some time before `at`, while the daemon received no reports.
+    pub is_learnt_late: bool,
+}
+
+impl Step {
+    pub(super) const fn new(at: Moment, nodes: Vec<NodeId>, fact: Fact) -> Self {
+        Self {
+            at,
+            nodes,
+            fact,
+            is_learnt_late: false,
+        }
+    }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]

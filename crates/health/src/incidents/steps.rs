@@ -21,7 +21,7 @@ impl Steps {
             step.nodes.extend(nodes);
             step.nodes.sort_unstable();
         } else {
-            self.0.push(Step { at, nodes, fact });
+            self.0.push(Step::new(at, nodes, fact));
         }
     }
 
@@ -34,6 +34,15 @@ impl Steps {
         }
         if !nodes.is_empty() {
             self.add(at, nodes, Fact::Left);
+        }
+    }
+
+    /// Adds that nodes have left the membership while the reporting node had no connection.
+    pub(super) fn add_left_unseen(&mut self, at: Moment, nodes: Vec<NodeId>) {
+        let known = self.0.len();
+        self.add_left(at, nodes);
+        for step in &mut self.0[known..] {
+            step.is_learnt_late = true;
         }
     }
 

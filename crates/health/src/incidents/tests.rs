@@ -153,6 +153,18 @@ fn old_node_leaves_an_unknown_time() {
 }
 
 #[test]
+fn failure_while_arbiter_is_away_has_no_time() {
+    let mut history = History::healthy();
+    history
+        .add(100, "daemon-stopped", json!({}))
+        .add(900, "daemon-started", json!({}))
+        .connect(901, 1, &[1]);
+    let text = history.text(Source::Qnetd);
+    let expected = "At some time before 08:15:01, n2 dropped out of the membership.";
+    assert!(text.contains(expected), "{text}");
+}
+
+#[test]
 fn planned_reboot_and_action_take_one_line_each() {
     let mut history = History::healthy();
     history

@@ -59,7 +59,7 @@ impl Votes {
             let is_news = !self.winners.is_empty() || reason == VoteReason::ServerDecision.word();
             self.winners.clear();
             let (nodes, fact) = (vec![node], Fact::Denied(reason));
-            is_news.then_some(Step { at, nodes, fact })
+            is_news.then_some(Step::new(at, nodes, fact))
         } else {
             None
         }
@@ -87,7 +87,7 @@ impl Votes {
         if nodes.is_empty() {
             self.winners.clear();
             let fact = Fact::Denied(reason);
-            steps.push(Step { at, nodes, fact });
+            steps.push(Step::new(at, nodes, fact));
             return steps;
         }
         let since = nodes.iter().filter_map(|node| self.waiting.get(node)).min();
@@ -130,11 +130,8 @@ impl Votes {
         for since in self.waiting.values_mut() {
             *since = at;
         }
-        Some(Step {
-            at: choice.at,
-            nodes: choice.nodes,
-            fact: Fact::NotGranted(vec![wait]),
-        })
+        let fact = Fact::NotGranted(vec![wait]);
+        Some(Step::new(choice.at, choice.nodes, fact))
     }
 
     /// Returns the step for a vote, unless the same nodes have merely kept it.
@@ -148,7 +145,7 @@ impl Votes {
         let is_news = self.winners != nodes || !waits.is_empty();
         self.winners.clone_from(&nodes);
         let fact = Fact::Granted(reason, waits);
-        is_news.then_some(Step { at, nodes, fact })
+        is_news.then_some(Step::new(at, nodes, fact))
     }
 }
 
