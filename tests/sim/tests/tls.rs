@@ -99,7 +99,12 @@ fn cluster_with_and_without_tls_keeps_quorum() {
             let mut plan = plan(old, Supported, &steps);
             plan.c_nodes = c_nodes;
             let outcome = recovers(&plan, &[1]);
-            assert!(!logs(&outcome, "has no certificate"), "{plan}");
+            // Node 1 may be refused while it is still alone in its ring.
+            let trace = outcome.trace.iter();
+            let later = trace.skip_while(|line| !line.contains("RestartServer"));
+            let later: String = later.map(String::as_str).collect();
+            assert!(later.contains("node_id 1) is admitted"), "{plan}");
+            assert!(!later.contains("has no certificate"), "{plan}");
         }
     }
 }
