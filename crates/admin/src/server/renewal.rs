@@ -13,8 +13,8 @@ use libqdevice::base::shell_word;
 use openssl::x509::X509;
 use qdevice_health::events::EventKind;
 use qdevice_pki::certs::{
-    Access, CertError, CertifiedName, Database, Description, Filter, Identity, KeyKind, Profile,
-    SERVER_NICKNAME, Side, certified_names, generate_key, parse_certificate,
+    Access, CertError, CertifiedName, Database, Description, Filter, Identity, KeyKind, LockedDir,
+    Profile, SERVER_NICKNAME, Side, certified_names, generate_key, parse_certificate,
 };
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -57,14 +57,26 @@ impl Renewed {
     }
 }
 
+/// Returns the file of a cluster's shared certificate and the old certificate, unless that must not
+/// be renewed.
+fn renewable<'a>(
+    dir: &Path,
+    locked: &'a LockedDir,
+    name: &CertifiedName,
+    given: Option<&Path>,
+) -> Result<(SignedFile<'a>, X509), Failure> {
+    let file = SignedFile::of(locked, name, Owner::of(server_dir(dir)));
+    let old = certificate_to_renew(&file, given, name)?;
+    must_be_renewable(dir, &old, Utc::now())?;
+    Ok((file, old))
+}
+
 /// Fails if [`renew_shared`] would.
 pub(super) fn check_shared(dir: &Path, cluster: &str, given: Option<&Path>) -> Result<(), Failure> {
     Database::existing_files(dir)?;
     let name = cluster_name(cluster.as_ref())?;
     let locked = lock(dir)?;
-    let file = SignedFile::of(&locked, &name, Owner::of(server_dir(dir)));
-    let old = certificate_to_renew(&file, given, &name)?;
-    must_be_renewable(dir, &old, Utc::now())?;
+    renewable(dir, &locked, &name, given)?;
     existing_authority(dir)?;
     Ok(())
 }
@@ -82,9 +94,7 @@ pub(super) fn renew_shared(
     Database::existing_files(dir)?;
     let name = cluster_name(cluster.as_ref())?;
     let locked = lock(dir)?;
-    let file = SignedFile::of(&locked, &name, Owner::of(server_dir(dir)));
-    let old = certificate_to_renew(&file, given, &name)?;
-    must_be_renewable(dir, &old, Utc::now())?;
+    let (file, old) = renewable(dir, &locked, &name, given)?;
     let nodes_with_own = nodes_with_own(dir, &name)?;
     let authority = existing_authority(dir)?.valid_for(days);
     let authority = after_certificates_of(&name, dir, authority)?;
