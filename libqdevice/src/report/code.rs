@@ -27,7 +27,7 @@ words! {
         OptionsReplaced = "options-replaced";
         /// A hook cannot be run, or can be modified by users other than root.
         HookRefused = "hook-refused";
-        /// A hook failed, or there were no hooks to test.
+        /// A hook failed or has no mail server, or there were no hooks to test.
         HookFailed = "hook-failed";
         /// corosync is not running on this node.
         CorosyncStopped = "corosync-stopped";
