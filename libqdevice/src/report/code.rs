@@ -64,7 +64,7 @@ words! {
         OddNodes = "odd-nodes";
         /// Nothing has failed yet, but a single failure would stop the cluster.
         NoRedundancy = "no-redundancy";
-        /// The device's timeouts are inconsistent with each other.
+        /// The timeouts of the device or of SBD are inconsistent with each other.
         Timeouts = "timeouts";
         /// The SBD watchdog could reset a node that is merely waiting for the device.
         Watchdog = "watchdog";
