@@ -6,7 +6,7 @@ pub(crate) enum Status {
     Sent = 0,
     Failed = 1,
     TryAgain = 75,
-    /// The settings have a mistake, or the mail server has rejected some of the recipients.
+    /// The settings have a mistake, or the mail server has not accepted some of the recipients.
     SentDespiteMistake = 78,
 }
 

@@ -2,11 +2,12 @@
 
 use crate::host::{Host, has_full_domain};
 use crate::settings::with_domain;
+use email_encoding::headers::{rfc2047, writer::EmailWriter};
 use lettre::Message;
 use lettre::message::header::{ContentType, HeaderName, HeaderValue};
 use lettre::message::{Mailbox, SinglePart};
 use std::time::{SystemTime, UNIX_EPOCH};
-use std::{env, process};
+use std::{env, fmt, process};
 
 /// The environment of the hook.
 #[derive(Debug)]
@@ -18,6 +19,10 @@ pub(crate) struct Input {
     pub(crate) subject: String,
     pub(crate) text: String,
     pub(crate) json: String,
+    /// The only recipient, if the daemon repeats an email that the others already have.
+    pub(crate) only: Option<String>,
+    /// Recipients that must get an older email first.
+    pub(crate) skipped: Vec<String>,
 }
 
 impl Input {
@@ -35,6 +40,11 @@ impl Input {
             subject,
             text: variable("_TEXT"),
             json: variable("_JSON"),
+            only: env::var("COROSYNC_EVENT_TO").ok(),
+            skipped: variable("_SKIP")
+                .split_whitespace()
+                .map(str::to_owned)
+                .collect(),
         })
     }
 }
@@ -86,7 +96,6 @@ pub(crate) struct Email<'a> {
     pub(crate) sender: &'a Sender,
     /// The domain of the sender, or the name of the host.
     pub(crate) domain: String,
-    pub(crate) recipients: &'a [String],
     /// Header and body, with CRLF at the end of each line.
     pub(crate) content: Vec<u8>,
 }
@@ -96,12 +105,15 @@ impl<'a> Email<'a> {
         host: &Host,
         input: &Input,
         sender: &'a Sender,
-        recipients: &'a [String],
+        recipients: &[String],
     ) -> Result<Self, String> {
         let daemon = format!("corosync-{}", input.source);
         let from = with_domain(&sender.address, &host.name)?;
         let domain = from.domain().to_owned();
         let subject: String = input.subject.chars().take(MAX_SUBJECT).collect();
+        let subject = format!("{daemon} on {}: {}", host.name, subject.replace('\n', " "));
+        let subject = subject_header(subject)
+            .map_err(|error| format!("Cannot encode the subject: {error}"))?;
         #[expect(clippy::disallowed_methods, reason = "it only makes the id unique")]
         let now = SystemTime::now().duration_since(UNIX_EPOCH);
         let id = format!(
@@ -111,11 +123,7 @@ impl<'a> Email<'a> {
         );
         let automatic = HeaderName::new_from_ascii_str("Auto-Submitted");
         let mut message = Message::builder()
-            .subject(format!(
-                "{daemon} on {}: {}",
-                host.name,
-                subject.replace('\n', " ")
-            ))
+            .raw_header(subject)
             .from(Mailbox::new(Some(daemon), from))
             .message_id(Some(id))
             .raw_header(HeaderValue::new(automatic, "auto-generated".to_owned()));
@@ -132,10 +140,24 @@ impl<'a> Email<'a> {
         Ok(Self {
             sender,
             domain,
-            recipients,
             content: message.formatted(),
         })
     }
+}
+
+/// Encodes a subject that looks like an encoded word of RFC 2047. lettre would leave it as it is,
+/// and mail readers would then decode it.
+fn subject_header(text: String) -> Result<HeaderValue, fmt::Error> {
+    let name = HeaderName::new_from_ascii_str("Subject");
+    if !text.contains("=?") {
+        return Ok(HeaderValue::new(name, text));
+    }
+    let mut encoded = String::new();
+    rfc2047::encode(
+        &text,
+        &mut EmailWriter::new(&mut encoded, "Subject: ".len(), 0, false),
+    )?;
+    Ok(HeaderValue::dangerous_new_pre_encoded(name, text, encoded))
 }
 
 /// Maximum number of characters that the subject takes from the daemon's summary.

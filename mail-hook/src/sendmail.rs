@@ -7,20 +7,6 @@ use rustix::fs::{Access, Mode, access};
 use std::io::{self, Write as _};
 use std::os::unix::fs::MetadataExt as _;
 use std::process::{Output, Stdio};
-use std::slice;
-
-pub(crate) fn send(host: &Host, email: &Email<'_>) -> Outcome {
-    let mut outcome = submit(host, email, email.recipients);
-    // dma refuses the whole email if one recipient is unknown.
-    if outcome.status == Status::Failed && email.recipients.len() > 1 {
-        for recipient in email.recipients {
-            if submit(host, email, slice::from_ref(recipient)).status == Status::Sent {
-                outcome.status = Status::SentDespiteMistake;
-            }
-        }
-    }
-    outcome
-}
 
 /// Whether `sendmail` fails in a sandbox. That of Postfix hangs there, and that of Exim fails.
 pub(crate) fn needs_privileges(host: &Host) -> bool {
@@ -33,8 +19,31 @@ pub(crate) fn needs_privileges(host: &Host) -> bool {
         || (has_bit("sendmail", Mode::SUID) && !rustix::process::geteuid().is_root())
 }
 
-fn submit(host: &Host, email: &Email<'_>, recipients: &[String]) -> Outcome {
-    let output = match run(host, email, recipients) {
+/// Returns advice if the arbiter's sandbox explains a failure of `sendmail`, whose own complaint is
+/// then misleading.
+pub(crate) fn sandbox_advice(host: &Host) -> Option<&'static str> {
+    let sendmail = host.find("sendmail")?;
+    if host.find("nullmailer-queue").is_some() {
+        return Some(
+            "nullmailer cannot send from the arbiter's systemd sandbox, which ignores setuid bits. \
+             Replace it with a mail server that listens on 127.0.0.1, such as Postfix or Exim.",
+        );
+    }
+    let is_setgid = sendmail.metadata().ok()?.mode() & Mode::SGID.bits() != 0;
+    let lacks_group = is_setgid
+        && host.output("stat", &["-Lc", "%G", sendmail.to_str()?])? == "mail"
+        && !host
+            .output("id", &["-Gn"])?
+            .split(' ')
+            .any(|group| group == "mail");
+    lacks_group.then_some(
+        "sendmail needs the group mail, but the arbiter's systemd sandbox ignores its setgid bit. \
+         Run \"usermod -aG mail coroqnetd && systemctl restart corosync-qnetd\".",
+    )
+}
+
+pub(crate) fn send(host: &Host, email: &Email<'_>, to: &str) -> Outcome {
+    let output = match run(host, email, to) {
         Ok(output) => output,
         Err(error) => {
             let reason = format!("Cannot run sendmail: {error}. Install a mail server.");
@@ -51,14 +60,14 @@ fn submit(host: &Host, email: &Email<'_>, recipients: &[String]) -> Outcome {
     };
     if status != Status::Sent && lines.is_empty() {
         lines.push(format!(
-            "sendmail failed ({}). See the mail log for the reason.",
+            "sendmail failed for {to} ({}). See the mail log for the reason.",
             output.status
         ));
     }
     Outcome { status, lines }
 }
 
-fn run(host: &Host, email: &Email<'_>, recipients: &[String]) -> io::Result<Output> {
+fn run(host: &Host, email: &Email<'_>, to: &str) -> io::Result<Output> {
     let mut sendmail = host.command("sendmail");
     sendmail
         .arg("-i")
@@ -73,7 +82,7 @@ fn run(host: &Host, email: &Email<'_>, recipients: &[String]) -> io::Result<Outp
     if email.sender.overrides_sendmail {
         sendmail.args(["-f", &email.sender.address]);
     }
-    let mut child = sendmail.args(recipients).spawn()?;
+    let mut child = sendmail.arg(to).spawn()?;
     if let Some(mut input) = child.stdin.take() {
         let text = String::from_utf8_lossy(&email.content).replace("\r\n", "\n");
         // If sendmail has stopped reading, its exit status says why.

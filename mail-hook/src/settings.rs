@@ -42,6 +42,7 @@ impl Settings {
         }
         let (key, value) = line.split_once('=').unwrap_or((line, ""));
         match (key.trim(), address_in(value)) {
+            ("to", Some(address)) if self.to.iter().any(|to| to == address) => {}
             ("to", Some(address)) => self.to.push(address.to_owned()),
             ("from", Some(address)) => self.from = Some(address.to_owned()),
             _ => self.mistakes.push(format!(
@@ -55,14 +56,18 @@ impl Settings {
 /// Returns the only address or user name in a value, without quotes and a comment.
 fn address_in(value: &str) -> Option<&str> {
     const QUOTES: [char; 2] = ['"', '\''];
-    let value = value.trim().trim_start_matches(QUOTES);
-    let end = value.find(|c: char| c.is_whitespace() || QUOTES.contains(&c));
-    let (address, rest) = value.split_at(end.unwrap_or(value.len()));
-    let rest = rest.trim_start_matches(QUOTES).trim_start();
-    // sendmail would take a leading hyphen for an option.
-    let is_valid = address.starts_with(|c: char| c.is_alphanumeric() || c == '_')
+    let value = value.trim();
+    let closed = value.split_once("\"#").or_else(|| value.split_once("'#"));
+    let mut words = closed
+        .map_or(value, |(quoted, _)| quoted)
+        .split_whitespace();
+    let address = words.next()?.trim_matches(QUOTES);
+    // sendmail would take some signs for an option, a program or a file.
+    let has_valid_start = address.starts_with(|c: char| c.is_alphanumeric() || c == '_')
+        || (address.contains('@') && !address.starts_with(['-', '|', '/', '#']));
+    let is_valid = has_valid_start
         && with_domain(address, "localhost").is_ok()
-        && (rest.is_empty() || rest.starts_with('#'));
+        && words.next().is_none_or(|word| word.starts_with('#'));
     is_valid.then_some(address)
 }
 

@@ -12,26 +12,33 @@ use std::net::Ipv4Addr;
 use std::time::Duration;
 
 /// Returns `None` if no mail server is listening. The daemon limits the time.
-pub(crate) fn send(port: u16, email: &Email<'_>) -> Option<Outcome> {
+pub(crate) fn send(port: u16, email: &Email<'_>, to: &str) -> Option<Outcome> {
     let name = ClientId::Domain(email.domain.clone());
-    let mut lines = Vec::new();
     let result = SmtpConnection::connect((Ipv4Addr::LOCALHOST, port), None, &name, None, None)
-        .and_then(|mut server| transfer(&mut server, email, &mut lines));
-    let status = match result {
-        Ok(status) => status,
-        Err(error) if is_refused(&error) => return None,
+        .and_then(|mut server| {
+            let result = transfer(&mut server, email, to);
+            // The result is known, so a server that stalls now must not cause a second email.
+            if server.set_timeout(Some(Duration::from_secs(1))).is_ok() {
+                let _ = server.quit();
+            }
+            result
+        });
+    match result {
+        Ok(()) => Some(Outcome {
+            status: Status::Sent,
+            lines: Vec::new(),
+        }),
+        Err(error) if is_refused(&error) => None,
         Err(error) => {
-            lines.push(format!(
-                "The mail server has not accepted the email: {error}"
-            ));
-            if error.is_permanent() {
+            let status = if error.is_permanent() {
                 Status::Failed
             } else {
                 Status::TryAgain
-            }
+            };
+            let reason = format!("The mail server has not accepted the email to {to}: {error}");
+            Some(Outcome::new(status, reason))
         }
-    };
-    Some(Outcome { status, lines })
+    }
 }
 
 fn is_refused(error: &Error) -> bool {
@@ -39,36 +46,13 @@ fn is_refused(error: &Error) -> bool {
     cause.is_some_and(|cause| cause.kind() == io::ErrorKind::ConnectionRefused)
 }
 
-/// Sends each command itself, because lettre's transport needs a domain for local users, and gives
-/// up if one recipient is rejected.
-fn transfer(
-    server: &mut SmtpConnection,
-    email: &Email<'_>,
-    rejections: &mut Vec<String>,
-) -> Result<Status, Error> {
+/// Sends each command itself, because lettre's transport needs a domain for local users.
+fn transfer(server: &mut SmtpConnection, email: &Email<'_>, to: &str) -> Result<(), Error> {
     server.command(format!("MAIL FROM:<{}>\r\n", email.sender.address))?;
-    for to in email.recipients {
-        match add_recipient(server, to) {
-            Err(error) if error.is_permanent() => {
-                rejections.push(format!("The mail server has rejected {to}: {error}"));
-            }
-            result => result?,
-        }
-    }
-    if rejections.len() == email.recipients.len() {
-        return Ok(Status::Failed);
-    }
+    add_recipient(server, to)?;
     server.command(Data)?;
     server.message(&email.content)?;
-    // The email is accepted, so a server that stalls now must not cause a second one.
-    if server.set_timeout(Some(Duration::from_secs(1))).is_ok() {
-        let _ = server.quit();
-    }
-    Ok(if rejections.is_empty() {
-        Status::Sent
-    } else {
-        Status::SentDespiteMistake
-    })
+    Ok(())
 }
 
 fn add_recipient(server: &mut SmtpConnection, to: &str) -> Result<(), Error> {

@@ -16,6 +16,8 @@ struct Host {
     /// The summary of the email, and the start of its text.
     news: String,
     is_sandboxed: bool,
+    only: Option<String>,
+    skipped: Vec<String>,
 }
 
 impl Host {
@@ -25,6 +27,8 @@ impl Host {
             directory: tempfile::tempdir().unwrap(),
             news: "n1 is missing".to_owned(),
             is_sandboxed: false,
+            only: None,
+            skipped: Vec::new(),
         };
         host.program("hostname", "echo arbiter");
         host.program("postconf", "exit 127");
@@ -74,9 +78,15 @@ impl Host {
             subject: self.news.clone(),
             text: format!("{}. Check it.", self.news),
             json: "{\"node\":1}".to_owned(),
+            only: self.only.clone(),
+            skipped: self.skipped.clone(),
         };
-        let outcome = crate::run(&host, &input);
-        (outcome.status as u8, outcome.lines.join("\n"))
+        let mut lines = Vec::new();
+        let outcome = crate::run(&host, &input, &mut |line| lines.push(line.to_owned()));
+        (
+            outcome.status as u8,
+            [lines, outcome.lines].concat().join("\n"),
+        )
     }
 
     /// Sends an alarm from the sandbox to a server that has these replies. Returns the exit status,
@@ -215,6 +225,8 @@ fn bad_setting_fails_but_root_gets_the_mail() {
         "to=a@example.org, b@example.org",
         "to=",
         "to=-t",
+        "to=-t@example.org",
+        "to=#a@example.org",
         "recipient=a",
     ] {
         let host = Host::new();
@@ -228,26 +240,125 @@ fn bad_setting_fails_but_root_gets_the_mail() {
     }
 }
 
-#[test]
-fn every_recipient_gets_the_mail() {
-    let host = Host::new();
-    host.write(SETTINGS, "to=a@example.org\nto=ops\n");
-    assert_eq!(host.run(ALARM).0, 0);
-    assert_has(&host.sent(), "-i a@example.org ops\n");
-    assert_has(&host.sent(), "\nTo: a@example.org, ops@arbiter\n");
-    let (status, received) = host.run_with_server("220 250 250 250 250 354 250");
-    assert_has(&received, "TO:<a@example.org>\r\nRCPT TO:<ops>\r\nDATA");
-    assert_eq!(status, 0);
-    // The first one is rejected, but the second one gets the mail.
-    let (status, received) = host.run_with_server("220 250 250 550 250 354 250");
-    assert_has(&received, "RCPT TO:<ops>\r\nDATA");
-    assert_eq!(status, 78);
+/// Returns the recipients in the last line for the daemon.
+fn deferred(output: &str) -> Option<&str> {
+    let mut lines = output.lines().rev();
+    lines.find_map(|line| line.strip_prefix("corosync-hook: deferred "))
+}
 
+/// Returns a host whose `sendmail` defers `busy`, rejects `unknown`, and lists other recipients.
+fn host_with_recipients(recipients: &str) -> Host {
+    let host = Host::new();
+    let lines: Vec<_> = recipients.split(' ').map(|to| format!("to={to}")).collect();
+    host.write(SETTINGS, &lines.join("\n"));
     host.program(
         "sendmail",
-        "cat >/dev/null; test \"$*\" = '-i ops' || exit 65; echo ops >sent",
+        "cat >\"mail-$2\"; case $2 in busy) exit 75;; unknown) exit 67;; esac; echo $2 >>sent",
     );
-    assert_eq!((host.run("mail").0, host.sent()), (78, "ops\n".to_owned()));
+    host
+}
+
+#[test]
+fn every_recipient_gets_the_mail_once() {
+    let host = host_with_recipients("a@example.org ops ops");
+    let (status, output) = host.run(ALARM);
+    assert_eq!((status, deferred(&output)), (0, Some("")));
+    let mut sent: Vec<String> = host.sent().lines().map(str::to_owned).collect();
+    sent.sort();
+    assert_eq!(sent, ["a@example.org", "ops"]);
+    let mail = fs::read_to_string(host.directory.path().join("mail-ops")).unwrap();
+    assert_has(&mail, "\nTo: a@example.org, ops@arbiter\n");
+}
+
+#[test]
+fn failing_recipient_holds_up_no_other() {
+    for (recipients, status, left, sent) in [
+        ("busy unknown ops", 78, Some("busy"), "ops\n"),
+        ("unknown ops", 78, Some(""), "ops\n"),
+        ("busy unknown", 75, None, ""),
+    ] {
+        let host = host_with_recipients(recipients);
+        let (found, output) = host.run(ALARM);
+        assert_eq!(
+            (found, deferred(&output), &*host.sent()),
+            (status, left, sent)
+        );
+    }
+    let (status, output) = host_with_recipients("busy ops").run("hook-test");
+    assert_eq!((status, deferred(&output)), (1, None));
+    assert_has(&output, "from root@arbiter to ops.");
+}
+
+#[test]
+fn stalled_recipient_holds_up_no_other() {
+    let host = host_with_recipients("slow ops");
+    host.program(
+        "sendmail",
+        "test $2 = ops || timeout 20 sh -c 'until test -e sent; do sleep 0.1; done'
+        echo $2 >>sent",
+    );
+    assert_eq!((host.run(ALARM).0, &*host.sent()), (0, "ops\nslow\n"));
+}
+
+#[test]
+fn daemon_selects_the_recipients() {
+    let mut host = host_with_recipients("late ops");
+    host.skipped = vec!["late".to_owned(), "removed".to_owned()];
+    assert_eq!(deferred(&host.run(ALARM).1), Some("late"));
+    host.skipped.clear();
+    for only in ["late", "removed"] {
+        host.only = Some(only.to_owned());
+        assert_eq!(host.run(ALARM).0, 0);
+    }
+    assert_eq!(host.sent(), "ops\nlate\n");
+}
+
+#[test]
+fn accepts_unusual_valid_addresses() {
+    for address in [
+        "o'brien@example.org",
+        "d'arcy.o'neil'@example.org",
+        "+4917012345@sms.example.org",
+        "ops+db=1/a#b@example.org",
+        "{a}!$%&*?^`~|@example.org",
+        "ops@[192.0.2.1]",
+        "o'brien",
+    ] {
+        for value in ["A", "'A'", "\"A\"#it's ours", "A # \"#1\""] {
+            let (host, value) = (Host::new(), value.replace('A', address));
+            host.write(SETTINGS, &format!("to={value}"));
+            assert_eq!(host.run(ALARM).0, 0, "{value}");
+            assert_has(&host.sent(), &format!("-i {address}\n"));
+            assert_has(&host.sent(), &format!("\nTo: {address}"));
+        }
+    }
+}
+
+#[test]
+fn encoded_word_stays_text_in_the_subject() {
+    let mut host = Host::new();
+    host.news = "=?utf-8?q?x?=".to_owned();
+    assert_eq!(host.run(ALARM).0, 0);
+    // "corosync-qnetd on arbiter: =?utf-8?q?x?=" in base64.
+    let subject = "Subject: =?utf-8?b?Y29yb3N5bmMtcW5ldGQgb24gYXJiaXRlcjogPT91dGYtOD9xP3g/?=\n \
+        =?utf-8?b?PQ==?=\n";
+    assert_has(&host.sent(), subject);
+}
+
+#[test]
+fn failure_in_the_sandbox_has_advice() {
+    let mut host = Host::new();
+    let sendmail = host.directory.path().join("sendmail");
+    script::install(&sendmail, 0o2755, "#!/bin/sh\necho Complaint >&2; exit 1\n");
+    host.program("stat", "echo mail");
+    host.program("id", "echo coroqnetd");
+    assert_eq!(host.run("hook-test").1, "Complaint");
+    host.is_sandboxed = true;
+    assert_has(&host.run("hook-test").1, "usermod -aG mail");
+    host.program("id", "echo coroqnetd mail");
+    assert_eq!(host.run("hook-test").1, "Complaint");
+    host.program("nullmailer-queue", "exit 1");
+    assert_has(&host.run("hook-test").1, "nullmailer cannot send");
 }
 
 /// Checks the limits of RFC 5321 and 5322. dma also refuses a line of exactly 998 bytes.
@@ -258,6 +369,7 @@ fn message_needs_no_extension_of_smtp() {
         "x".repeat(2_000),
         "K\u{f6}ln \u{1f4a5}".repeat(200),
         "bare\rreturn".to_owned(),
+        "=?\r".repeat(200),
     ] {
         host.news = news;
         let (status, received) = host.run_with_server("220 250 250 250 354 250");

@@ -71,7 +71,7 @@ impl MainLoop {
                 reached = self.alarm.reached(deadline) => {
                     reached?;
                     hub.lock().handle_timeout();
-                    hub.lock().check_health(&mut self.hooks);
+                    hub.lock().check_health(&self.hooks);
                     hub.lock().save_registry_if_due();
                 }
                 () = earlier.notified() => {}

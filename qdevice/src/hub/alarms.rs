@@ -7,7 +7,7 @@ use crate::ipc;
 use libqdevice::base::{Millis, Time};
 use libqdevice::report::{DeviceReport, HealthLevel};
 use qdevice_corosync::Corosync;
-use qdevice_health::events::{Delivery, EventKind};
+use qdevice_health::events::{Delivery, EventKind, Receipt};
 use qdevice_health::judgement::Health;
 use qdevice_system::log::tell;
 use qdevice_system::{clock, disk_work};
@@ -96,10 +96,10 @@ impl<C: Corosync> Hub<'_, C> {
         }
     }
 
-    pub(super) fn on_delivery(&mut self, delivery: Delivery) {
+    pub(super) fn on_delivery(&mut self, receipt: Receipt) {
         self.event_publisher
             .outbox_mut()
-            .on_delivery(clock::now(), delivery);
+            .on_receipt(clock::now(), receipt);
     }
 
     /// Records in the health file that the daemon is stopping cleanly.
@@ -137,9 +137,11 @@ impl<C: Corosync> Hub<'_, C> {
         while self.event_publisher.outbox().is_unfinished() {
             self.send_mail();
             tokio::select! {
-                delivery = self.hooks.delivery() => {
-                    self.on_delivery(delivery);
-                    if delivery != Delivery::Accepted {
+                receipt = self.hooks.delivery() => {
+                    let has_failed =
+                        matches!(receipt, Receipt::Errand(it) if it != Delivery::Accepted);
+                    self.on_delivery(receipt);
+                    if has_failed {
                         break;
                     }
                 }

@@ -29,7 +29,7 @@ use libqdevice::client::{
 };
 use libqdevice::wire::Message;
 use qdevice_corosync::{Corosync, CsError, Event as CorosyncEvent, Poll};
-use qdevice_health::events::{Delivery, NodeProblems, StoredAlarms};
+use qdevice_health::events::{NodeProblems, Receipt, StoredAlarms};
 use qdevice_pki::tls::Connector;
 use qdevice_system::background_file::BackgroundFile;
 use qdevice_system::clock::{self, Alarm};
@@ -120,7 +120,7 @@ enum Wakeup {
     HeuristicsDone(Option<RunReport>),
     /// An attempt to store the agreement has finished. The value is true if it succeeded.
     AgreementStored(bool),
-    Mail(Delivery),
+    Mail(Receipt),
 }
 
 impl<C: Corosync> Hub<'_, C> {

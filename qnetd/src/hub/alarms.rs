@@ -6,9 +6,7 @@ use crate::event_publisher;
 use libqdevice::base::{ClusterName, Millis, Time};
 use libqdevice::report::Moment;
 use libqdevice::server::QnetdSettings;
-use qdevice_health::events::{
-    ClusterHealth, Delivery, KnownClusters, StoredAlarms, UnknownCluster,
-};
+use qdevice_health::events::{ClusterHealth, KnownClusters, Receipt, StoredAlarms, UnknownCluster};
 use qdevice_system::background_file::{BackgroundFile, HEALTH};
 use qdevice_system::ipc::Reply;
 use qdevice_system::log::tell;
@@ -77,7 +75,7 @@ impl Hub {
 
     /// Checks the health of up to [`HEALTH_CHECKS`] clusters, sends pending mail, and saves the
     /// health file if a save is due.
-    pub(crate) fn check_health(&mut self, hooks: &mut HookControl) {
+    pub(crate) fn check_health(&mut self, hooks: &HookControl) {
         let now = clock::now();
         let publisher = &mut self.event_publisher;
         let report_of = |name: &_| self.server.cluster_report(name, &|_| Moment::default());
@@ -103,10 +101,10 @@ impl Hub {
         self.health_checked_at = clock::now();
     }
 
-    pub(crate) fn on_delivery(&mut self, delivery: Delivery) {
+    pub(crate) fn on_delivery(&mut self, receipt: Receipt) {
         self.event_publisher
             .outbox_mut()
-            .on_delivery(clock::now(), delivery);
+            .on_receipt(clock::now(), receipt);
     }
 
     pub(super) fn forget(&mut self, cluster: &ClusterName) -> Reply {
@@ -154,7 +152,7 @@ mod tests {
             user: String::new(),
             patience: Duration::ZERO,
         };
-        let mut hooks = hooks::start(options, publisher.feed().subscribe_hooks());
+        let hooks = hooks::start(options, publisher.feed().subscribe_hooks());
         let server = Server::new(ServerConfig::default());
         let mut hub = Hub::new(server, &settings, None, None, publisher, 1_000);
         for number in 0..2 * HEALTH_CHECKS {
@@ -165,7 +163,7 @@ mod tests {
             hub.health.note(Time::default(), &event);
         }
         let before = clock::now();
-        hub.check_health(&mut hooks);
+        hub.check_health(&hooks);
         assert_eq!(hub.health.next_deadline(), Some(Time::default()));
         assert!(hub.set_alarm().is_some_and(|alarm| alarm > before));
     }

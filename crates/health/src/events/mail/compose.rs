@@ -6,10 +6,11 @@ use super::topic::Topic;
 use crate::Problem;
 use crate::events::health::Course;
 use libqdevice::report::{HealthLevel, Moment};
+use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
 /// Contents of one mail.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Mail {
     pub subject: String,
     /// Paragraphs, separated by empty lines.
@@ -17,6 +18,7 @@ pub struct Mail {
     /// The events that the text describes, each as a line of JSON.
     pub records: Vec<String>,
     /// The clusters with an all-clear. The sender adds the accounts of their incidents.
+    #[serde(skip)]
     pub cleared: Vec<Cleared>,
 }
 
@@ -85,7 +87,7 @@ impl Cluster<'_> {
         let mut lines = Vec::new();
         let period = self.topic.outages().period();
         lines.extend(period.map(|period| times(calendar, period)));
-        lines.push(dated(now, state));
+        lines.push(state.dated(now));
         // An event that has just happened needs no history.
         if self.topic.unsent().any(|news| *news != state.brief()) {
             lines.push(format!("Since the last mail about cluster {}:", self.name));
@@ -127,7 +129,7 @@ pub(super) fn compose(
         paragraphs.push(format!("This arbiter has lost contact with {lost} clusters at the same time, so the fault may be on its own side. Check the \
              network connection and the firewall of this host first"));
     }
-    paragraphs.extend(notices.iter().map(|notice| dated(calendar.now, notice)));
+    paragraphs.extend(notices.iter().map(|notice| notice.dated(calendar.now)));
     for (cluster, state) in detailed.iter().zip(&states) {
         paragraphs.push(cluster.paragraph(calendar, state));
     }
@@ -196,15 +198,6 @@ fn times(calendar: Calendar, period: Period) -> String {
             calendar.time(ended_at)
         ),
     }
-}
-
-fn dated(now: u64, message: &Message) -> String {
-    let text = message.text.as_ref().unwrap_or(&message.summary);
-    if now.saturating_sub(message.at) < 2 * MINUTE {
-        return text.clone();
-    }
-    let age = message.age(now);
-    format!("The following was written {age} ago:\n{text}")
 }
 
 /// Lists clusters with one line each. `None` if there are none.

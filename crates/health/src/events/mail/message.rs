@@ -77,6 +77,11 @@ impl Message {
         }
     }
 
+    /// Returns the text, with its age if it is old.
+    pub(super) fn dated(&self, now: u64) -> String {
+        dated(now, self.at, self.text.as_ref().unwrap_or(&self.summary))
+    }
+
     pub(super) fn age(&self, now: u64) -> String {
         in_words(now.saturating_sub(self.at))
     }
@@ -101,6 +106,15 @@ impl Calendar {
     pub(super) fn time(self, at: u64) -> String {
         (self.time_text)(self.moment(at))
     }
+}
+
+/// Adds the age to a text that was written at the time `at`, unless it is recent.
+pub(super) fn dated(now: u64, at: u64, text: &str) -> String {
+    let age = now.saturating_sub(at);
+    if age < 2 * MINUTE {
+        return text.to_owned();
+    }
+    format!("The following was written {} ago:\n{text}", in_words(age))
 }
 
 /// Returns a duration in words, such as `3 hours`. It is rounded down.

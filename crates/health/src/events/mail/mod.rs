@@ -11,11 +11,13 @@
 //! rate_limit  limits the mails about a problem that keeps returning
 //! notices     events that have no all-clear
 //! compose     writes the mail
+//! backlog     mails that only some recipients have received
 //! outbox      groups the news, and keeps it until a mail server has accepted it
 //! ```
 //!
 //! Times of type `u64` are milliseconds on a clock that continues across reboots.
 
+mod backlog;
 mod compose;
 mod message;
 mod notices;
@@ -25,4 +27,4 @@ mod rate_limit;
 mod topic;
 
 pub use compose::{Cleared, Mail};
-pub use outbox::{Delivery, Errand, Outbox, StoredAlarms};
+pub use outbox::{Delivery, Errand, Outbox, Receipt, StoredAlarms};

@@ -1,5 +1,6 @@
 //! Groups the news of a daemon into mails, and keeps it until a mail server has accepted it.
 
+use super::backlog::{Backlog, LONGEST_RETRY, next_pause};
 use super::compose::{Cluster, Mail, compose};
 use super::message::{Calendar, HOUR, Message, short};
 use super::notices::Notices;
@@ -16,7 +17,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem::{replace, take};
 
-/// The mail of one daemon. Only one mail is on its way at a time, so they arrive in order.
+/// The mail of one daemon. Only one new mail is on its way at a time, so they arrive in order.
 #[derive(Debug)]
 pub struct Outbox {
     source: Source,
@@ -60,6 +61,8 @@ struct Contents {
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     limits: BTreeMap<String, RateLimit>,
     notices: Notices,
+    #[serde(default, skip_serializing_if = "Backlog::is_empty")]
+    backlog: Backlog,
 }
 
 /// A task for the thread that runs the hooks.
@@ -80,6 +83,17 @@ pub enum Delivery {
     Rejected,
     /// The mail hook is not enabled.
     Disabled,
+}
+
+/// Reply of the thread that runs the hooks.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Receipt {
+    /// The result of an errand, if no recipient is left behind.
+    Errand(Delivery),
+    /// The mail of an errand has been accepted, except for these recipients.
+    Partial(Mail, Vec<String>),
+    /// The result of a [retry](Outbox::retries) for this recipient.
+    Retry(String, Delivery),
 }
 
 /// Contents of a health file. The problems and their mail share one file, so that a crash cannot
@@ -229,16 +243,32 @@ impl Outbox {
         }
     }
 
-    /// Returns when to call [`poll`](Self::poll).
-    pub const fn next_deadline(&self) -> Option<Time> {
+    /// Returns when to call [`poll`](Self::poll) and [`retries`](Self::retries).
+    pub fn next_deadline(&self) -> Option<Time> {
+        let retry_at = self.contents.backlog.next_deadline();
+        self.next_errand().into_iter().chain(retry_at).min()
+    }
+
+    const fn next_errand(&self) -> Option<Time> {
         match self.sending {
             Some(_) => None,
             None => self.wake_at,
         }
     }
 
+    /// Returns the deferred mails that are due, each with its only recipient. They do not wait for
+    /// errands or for each other.
+    pub fn retries(&mut self, now: Time) -> Vec<(String, Mail)> {
+        self.contents.backlog.poll(now, self.clock(now))
+    }
+
+    /// Returns the recipients that a new mail must skip, because they still await an older one.
+    pub fn deferred_recipients(&self) -> Vec<String> {
+        self.contents.backlog.recipients()
+    }
+
     /// Returns the errand that is due. The caller must pass its result to
-    /// [`on_delivery`](Self::on_delivery).
+    /// [`on_receipt`](Self::on_receipt).
     ///
     /// `wall` is the calendar time of `now`. `find_troubles` is only called if there is a mail
     /// hook.
@@ -248,7 +278,7 @@ impl Outbox {
         wall: Moment,
         find_troubles: impl FnOnce() -> Troubles<'a>,
     ) -> Option<Errand> {
-        if self.next_deadline()? > now {
+        if self.next_errand()? > now {
             return None;
         }
         self.gather_until = None;
@@ -386,6 +416,29 @@ impl Outbox {
         clusters
     }
 
+    /// Handles the result of an errand or a retry.
+    pub fn on_receipt(&mut self, now: Time, receipt: Receipt) {
+        let clock = self.clock(now);
+        let backlog = &mut self.contents.backlog;
+        match receipt {
+            Receipt::Errand(delivery) => self.on_delivery(now, delivery),
+            Receipt::Partial(mail, deferred) => {
+                for recipient in deferred {
+                    backlog.push(clock, recipient, mail.clone());
+                }
+                self.on_delivery(now, Delivery::Accepted);
+            }
+            Receipt::Retry(recipient, Delivery::Deferred) => backlog.on_deferred(now, &recipient),
+            Receipt::Retry(
+                recipient,
+                Delivery::Accepted | Delivery::Rejected | Delivery::Disabled,
+            ) => {
+                backlog.remove_oldest(&recipient);
+                self.is_changed = true;
+            }
+        }
+    }
+
     /// Handles the result of the last errand.
     pub fn on_delivery(&mut self, now: Time, delivery: Delivery) {
         let Some(listed) = self.sending.take() else {
@@ -400,7 +453,7 @@ impl Outbox {
             }
             Delivery::Accepted => Millis(0),
             Delivery::Deferred => {
-                self.backoff = Millis(2 * last_pause.0).clamp(Millis(1_000), LONGEST_RETRY);
+                self.backoff = next_pause(last_pause);
                 self.backoff
             }
             Delivery::Rejected => AFTER_REJECTION,
@@ -465,7 +518,6 @@ const LONGEST_GATHER: Millis = Millis(30_000);
 /// Interval at which the outbox checks whether a reminder or delayed news is due.
 const LOOK_AGAIN: Millis = Millis(10_000);
 
-const LONGEST_RETRY: Millis = Millis(30_000);
 const AFTER_REJECTION: Millis = Millis(300_000);
 
 /// Keeps the sums of times from overflowing, whatever a file says.

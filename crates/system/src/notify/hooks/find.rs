@@ -65,7 +65,7 @@ pub(super) fn hooks(path: &Path, owner: u32) -> Found {
 }
 
 /// Whether the first 1024 bytes of a hook contain this line. Those of an unreadable hook do not.
-pub(super) fn has_line(hook: &Path, wanted: &str) -> bool {
+pub fn has_line(hook: &Path, wanted: &str) -> bool {
     let mut head = Vec::new();
     let read = File::open(hook).and_then(|file| file.take(1024).read_to_end(&mut head));
     read.is_ok()

@@ -18,19 +18,23 @@ use crate::history::HistoryFile;
 use crate::ipc::Reply;
 use crate::ipc_server::{Question, Then};
 use crate::log::{counted, tell, tell_of};
-pub use find::{Found, Refusal, is_trusted};
+pub use find::{Found, Refusal, has_line, is_trusted};
 use libqdevice::base::Level;
 use libqdevice::report::HooksReport;
+use mail::Recipients;
 use nix::unistd::{User, geteuid};
-use qdevice_health::events::{Delivery, Errand, EventKind, Outbox, Record, Source, Troubles};
+use qdevice_health::events::{
+    Delivery, Errand, EventKind, Outbox, Receipt, Record, Source, Troubles,
+};
 use queue::Queue;
+pub use run::SEARCH_PATH;
 use run::{Input, Mode, Runner};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 use std::{io, thread};
-use tokio::sync::{mpsc, oneshot, watch};
+use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 
 /// Hook settings.
@@ -55,45 +59,50 @@ pub fn installed(path: &Path) -> Found {
 pub struct HookControl {
     report: watch::Receiver<HooksReport>,
     tests: mpsc::Sender<(Source, Question)>,
-    mails: mpsc::Sender<mail::Job>,
-    /// The result of the mail that is on its way.
-    delivery: Option<oneshot::Receiver<Delivery>>,
+    /// The outbox limits the jobs to one new mail, and one retry for each recipient.
+    mails: mpsc::UnboundedSender<mail::Job>,
+    answer: mpsc::UnboundedSender<Receipt>,
+    receipts: mpsc::UnboundedReceiver<Receipt>,
 }
 
 impl HookControl {
     /// Starts to send the mail that is due, if there is one. An all-clear gets its account from
     /// the `history`.
     pub fn send_mail<'a>(
-        &mut self,
+        &self,
         outbox: &mut Outbox,
         history: Option<HistoryFile>,
         troubles: impl FnOnce() -> Troubles<'a>,
     ) {
         let now = clock::now();
+        let source = outbox.source();
+        let start = |mail, history, recipients| {
+            let job = mail::Job {
+                source,
+                mail,
+                history,
+                recipients,
+                answer: self.answer.clone(),
+            };
+            if let Err(mpsc::error::SendError(job)) = self.mails.send(job) {
+                job.finish(Delivery::Disabled);
+            }
+        };
+        for (recipient, mail) in outbox.retries(now) {
+            start(Some(mail), None, Recipients::Only(recipient));
+        }
         let mail = match outbox.poll(now, clock::wall_moment(now), troubles) {
             Some(Errand::Send(mail)) => Some(mail),
             Some(Errand::FindHook) => None,
             None => return,
         };
-        let (answer, delivery) = oneshot::channel();
-        // If hooks are disabled, this drops `answer`.
-        let _ = self.mails.try_send(mail::Job {
-            source: outbox.source(),
-            mail,
-            history,
-            answer,
-        });
-        self.delivery = Some(delivery);
+        let recipients = Recipients::AllExcept(outbox.deferred_recipients());
+        start(mail, history, recipients);
     }
 
     /// Waits for the result of a mail. Never completes if none is on its way. Cancel safe.
-    pub async fn delivery(&mut self) -> Delivery {
-        let Some(result) = &mut self.delivery else {
-            return std::future::pending().await;
-        };
-        let delivery = result.await.unwrap_or(Delivery::Disabled);
-        self.delivery = None;
-        delivery
+    pub async fn delivery(&mut self) -> Receipt {
+        self.receipts.recv().await.expect("self has a sender")
     }
 
     /// Answers the request `json hooks`.
@@ -123,7 +132,8 @@ pub fn start(options: HookOptions, records: Records) -> HookControl {
         ..HooksReport::default()
     });
     let (tests, requests) = mpsc::channel(1);
-    let (mails, jobs) = mpsc::channel(1);
+    let (mails, jobs) = mpsc::unbounded_channel();
+    let (answer, receipts) = mpsc::unbounded_channel();
     if !options.path.as_os_str().is_empty() {
         if let Err(error) = start_thread(options, records, results, requests, jobs) {
             tell!(Error, "Can't start event hooks: {error}");
@@ -133,7 +143,8 @@ pub fn start(options: HookOptions, records: Records) -> HookControl {
         report,
         tests,
         mails,
-        delivery: None,
+        answer,
+        receipts,
     }
 }
 
@@ -143,7 +154,7 @@ fn start_thread(
     records: Records,
     results: watch::Sender<HooksReport>,
     tests: mpsc::Receiver<(Source, Question)>,
-    mails: mpsc::Receiver<mail::Job>,
+    mails: mpsc::UnboundedReceiver<mail::Job>,
 ) -> io::Result<()> {
     let hooks = Hooks {
         runner: Runner::new(account(&options.user)?, options.patience),

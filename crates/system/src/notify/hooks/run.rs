@@ -8,8 +8,11 @@ use rustix::process::Signal;
 use std::io;
 use std::os::unix::process::CommandExt as _;
 use std::path::Path;
+use std::pin::pin;
 use std::process::{ChildStdout, Command, ExitStatus, Stdio};
 use std::time::Duration;
+use tokio::io::AsyncReadExt as _;
+use tokio::net::unix::pipe;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
@@ -50,14 +53,16 @@ impl Input {
         }
     }
 
-    pub(super) fn of_mail(source: Source, mail: Mail) -> Self {
+    /// `recipients` is the variable that selects them.
+    pub(super) fn of_mail(source: Source, mail: &Mail, recipients: (&'static str, String)) -> Self {
         Self {
             event: "mail".to_owned(),
             source,
             variables: vec![
-                ("_SUMMARY", mail.subject),
-                ("_TEXT", mail.text),
+                ("_SUMMARY", mail.subject.clone()),
+                ("_TEXT", mail.text.clone()),
                 ("_JSON", mail.records.join("\n")),
+                recipients,
             ],
         }
     }
@@ -82,16 +87,45 @@ impl Runner {
         input: &Input,
         mode: Mode,
     ) -> (HookRun, Outcome) {
-        let patience = match mode {
-            Mode::Once => self.patience,
-            Mode::Retried | Mode::Test => self.patience.saturating_mul(RETRY_PATIENCE_FACTOR),
-        };
         let mut command = self.command(hook, input);
         if mode == Mode::Test {
             command.stdout(Stdio::piped());
         }
         let mut stdout = None;
-        let ended = execute(command, patience, &mut stdout).await;
+        let ended = execute(command, self.patience(mode), &mut stdout).await;
+        let (mut run, outcome) = self.conclude(hook, input, mode, ended);
+        run.output = stdout.and_then(read_output);
+        (run, outcome)
+    }
+
+    /// Runs a hook with retries, and also returns the start of its standard output.
+    pub(super) async fn run_with_output(
+        self,
+        hook: &Path,
+        input: &Input,
+    ) -> (HookRun, Outcome, String) {
+        let mut output = Vec::new();
+        let patience = self.patience(Mode::Retried);
+        let ended = capture(self.command(hook, input), patience, &mut output).await;
+        let (run, outcome) = self.conclude(hook, input, Mode::Retried, ended);
+        (run, outcome, String::from_utf8_lossy(&output).into())
+    }
+
+    const fn patience(self, mode: Mode) -> Duration {
+        match mode {
+            Mode::Once => self.patience,
+            Mode::Retried | Mode::Test => self.patience.saturating_mul(RETRY_PATIENCE_FACTOR),
+        }
+    }
+
+    fn conclude(
+        self,
+        hook: &Path,
+        input: &Input,
+        mode: Mode,
+        ended: io::Result<Ended>,
+    ) -> (HookRun, Outcome) {
+        let patience = self.patience(mode);
         let status = match &ended {
             Ok(Ended::Exited(status)) => status.code(),
             Ok(Ended::TimedOut) | Err(_) => Some(EX_TEMPFAIL),
@@ -105,7 +139,7 @@ impl Runner {
             event: input.event.clone(),
             ended_at_ms: clock::wall_moment(clock::now()),
             error: log_result(&hook.display().to_string(), ended, patience, outcome),
-            output: stdout.and_then(read_output),
+            output: None,
         };
         (run, outcome)
     }
@@ -117,10 +151,7 @@ impl Runner {
             .args([&input.event, input.source.as_str()])
             .current_dir("/")
             .env_clear()
-            .env(
-                "PATH",
-                "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin",
-            )
+            .env("PATH", SEARCH_PATH)
             .env("LANG", "C.UTF-8")
             .env("COROSYNC_EVENT", &input.event)
             .env("COROSYNC_EVENT_SOURCE", input.source.as_str())
@@ -201,6 +232,30 @@ async fn execute(
     Ok(Ended::TimedOut)
 }
 
+/// Runs a hook as [`execute`] does, and reads its output meanwhile, so that a hook that prints a
+/// lot never blocks.
+async fn capture(
+    mut command: Command,
+    patience: Duration,
+    output: &mut Vec<u8>,
+) -> io::Result<Ended> {
+    let (writer, mut reader) = pipe::pipe()?;
+    command.stdout(writer.into_blocking_fd()?);
+    let mut read = pin!(async {
+        (&mut reader).take(MAX_OUTPUT).read_to_end(output).await?;
+        tokio::io::copy(&mut reader, &mut tokio::io::sink()).await
+    });
+    let mut run = pin!(async { execute(command, patience, &mut None).await });
+    tokio::select! {
+        _ = &mut read => run.await,
+        ended = &mut run => {
+            // A process that has left the group may keep the pipe open.
+            let _ = timeout(GRACE, read).await;
+            ended
+        }
+    }
+}
+
 async fn end_of(process: &WatchedChild, ends: &mut tokio::signal::unix::Signal) {
     while !process.has_ended() {
         ends.recv().await;
@@ -253,6 +308,12 @@ fn log_result(
     tell_of(Level::Warning, &facts, &text);
     Some(text)
 }
+
+/// The value of `PATH` for hooks.
+pub const SEARCH_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
+
+/// Bytes that are kept of the output of the mail hook.
+const MAX_OUTPUT: u64 = 1 << 20;
 
 /// Exit status for a temporary failure, from `sysexits.h`.
 const EX_TEMPFAIL: i32 = 75;

@@ -213,6 +213,50 @@ fn children_of_hook_are_killed_at_the_limit() {
     assert!(ends(folder.out().trim()));
 }
 
+/// Returns the receipt for one mail to a hook with this script.
+fn receipt_of(script: &str, patience: Duration) -> Receipt {
+    let folder = Folder::new();
+    folder.add("mail", 0o755, &format!("# corosync-hook: mail\n{script}"));
+    let (jobs, queue) = mpsc::unbounded_channel();
+    let (answer, mut receipts) = mpsc::unbounded_channel();
+    let job = mail::Job {
+        source: Source::Qnetd,
+        mail: serde_json::from_str(r#"{"subject":"s","text":"t","records":[]}"#).unwrap(),
+        history: None,
+        recipients: Recipients::AllExcept(vec!["a".to_owned(), "b".to_owned()]),
+        answer,
+    };
+    jobs.send(job).unwrap();
+    let mut builder = tokio::runtime::Builder::new_current_thread();
+    let runtime = builder.enable_all().build().unwrap();
+    let (runner, results) = (Runner::new(None, patience), watch::Sender::default());
+    runtime.spawn(mail::serve(
+        folder.hooks(),
+        current_user(),
+        runner,
+        results,
+        queue,
+    ));
+    runtime.block_on(receipts.recv()).unwrap()
+}
+
+#[test]
+fn deferred_recipients_survive_a_timeout() {
+    let script = "echo corosync-hook: deferred $COROSYNC_EVENT_SKIP c
+        echo corosync-hook: deferred $COROSYNC_EVENT_SKIP; sleep 60";
+    let receipt = receipt_of(script, Duration::from_millis(200));
+    assert!(
+        matches!(&receipt, Receipt::Partial(_, to) if *to == ["a", "b"]),
+        "{receipt:?}"
+    );
+}
+
+#[test]
+fn mail_hook_may_print_a_lot() {
+    let receipt = receipt_of("head -c 3000000 /dev/zero", LONG);
+    assert_eq!(receipt, Receipt::Errand(Delivery::Accepted));
+}
+
 /// The `sendmail` of exim delivers in this way.
 #[test]
 fn child_of_hook_may_finish_its_work() {

@@ -4,7 +4,8 @@ use super::mailbox::{Mailbox, no_troubles, records, wall};
 use super::sight::{ARBITER, N1, N2, RING};
 use super::world::{APPEARED, HEALTHY_CLUSTER, World, node_report, of_cluster, troubles};
 use crate::events::{
-    ClusterHealth, Delivery, Errand, Event, EventKind, NodeHealth, Outbox, Record, Source,
+    ClusterHealth, Delivery, Errand, Event, EventKind, Mail, NodeHealth, Outbox, Receipt, Record,
+    Source, StoredAlarms,
 };
 use crate::times::utc;
 use libqdevice::base::{ClusterName, NodeId, NodeName, Time};
@@ -186,6 +187,47 @@ fn unplanned_restart_is_explained_with_its_time() {
             .starts_with("2027-01-15 08:01:05 UTC: This daemon"),
         "{mail:?}"
     );
+}
+
+#[test]
+fn deferred_recipient_has_its_own_queue() {
+    let mut outbox = Outbox::new(Source::Qnetd, at(0), wall(at(0)), utc);
+    outbox.poll(at(0), wall(at(0)), no_troubles);
+    outbox.on_delivery(at(0), Delivery::Accepted);
+    let send = |outbox: &mut Outbox, now, deferred: &[&str]| -> Mail {
+        let event = EventKind::ForceChanged.into();
+        outbox.note(now, &Record::new(Source::Qnetd, 1, wall(now).0, event));
+        let Some(Errand::Send(mail)) = outbox.poll(now, wall(now), no_troubles) else {
+            panic!("no mail is due");
+        };
+        let deferred = deferred.iter().map(|to| (*to).to_owned()).collect();
+        outbox.on_receipt(now, Receipt::Partial(mail.clone(), deferred));
+        assert_eq!(outbox.poll(now, wall(now), no_troubles), None);
+        mail
+    };
+    let retry = |to: &str, delivery| Receipt::Retry(to.to_owned(), delivery);
+    let first = send(&mut outbox, at(1), &["busy", "stalled"]);
+    assert_eq!(outbox.retries(at(1)).len(), 2);
+    outbox.on_receipt(at(1), retry("busy", Delivery::Deferred));
+    assert_eq!(outbox.next_deadline(), Some(at(2)));
+    assert_eq!(outbox.retries(at(2)), [("busy".to_owned(), first.clone())]);
+
+    // Both retries are still running.
+    let second = send(&mut outbox, at(3), &["busy"]);
+    assert_eq!(outbox.retries(at(3)), []);
+    outbox.on_receipt(at(3), retry("stalled", Delivery::Rejected));
+    assert_eq!(outbox.deferred_recipients(), ["busy"]);
+
+    let file = serde_json::to_vec(&outbox.stored(at(3), json!({}))).unwrap();
+    let mut outbox = Outbox::new(Source::Qnetd, at(600), wall(at(600)), utc);
+    outbox.restore(at(600), StoredAlarms::<Value>::from_text(&file).unwrap());
+    for mail in [first, second] {
+        let text = format!("The following was written 9 minutes ago:\n{}", mail.text);
+        let late = Mail { text, ..mail };
+        assert_eq!(outbox.retries(at(600)), [("busy".to_owned(), late)]);
+        outbox.on_receipt(at(600), retry("busy", Delivery::Accepted));
+    }
+    assert!(outbox.deferred_recipients().is_empty());
 }
 
 #[test]
