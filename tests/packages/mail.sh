@@ -19,6 +19,8 @@ postfix_failures() { mail_trial trixie postfix "$failures"; }
 postfix_delivery() { mail_trial trixie postfix "$delivery"; }
 postfix_planned() { mail_trial trixie postfix 'patch_day node_does_not_return'; }
 postfix_limit() { mail_trial trixie postfix death_after_flaps; }
+postfix_recipients() { recipients_trial trixie postfix; }
+exim_recipients() { recipients_trial bookworm exim4-daemon-light; }
 
 mail_trial() { # SUITE PACKAGE CASES
     local commands=0 token name root=$roots/$1-$2-root
@@ -333,4 +335,4 @@ power_cut() {
 }
 
 run_trials exim_routine exim_failures exim_delivery postfix_routine postfix_failures postfix_delivery \
-    postfix_planned postfix_limit
+    postfix_planned postfix_limit postfix_recipients exim_recipients small_mail_servers

@@ -144,3 +144,79 @@ removed_device() {
     check "the wait for the mail is not mistaken for a stalled disk" warns_of_nothing 'stalled disk'
     soon "the removal of its own device closes that alarm" relayed '"new":"ok","reason":"removed"'
 }
+
+# Boots only the arbiter host, and enables its mail hook.
+lone_arbiter() { # ROOT
+    machines=server cluster_conf=none server_root=$1 lan_up || return
+    machines=server deliver ours
+    step server 'DEBIAN_FRONTEND=noninteractive dpkg -i ./*.deb'
+    link_mail_hook_of_server
+    step server 'systemctl restart corosync-qnetd'
+}
+
+# has_mails MACHINE USER COUNT
+has_mails() { on "$1" "grep -c ^Subject: /var/mail/$2 | grep -x $3"; }
+
+recipients_trial() { # SUITE PACKAGE
+    local commands=0 root=$roots/$1-$2-root macros=/etc/exim4/exim4.conf.localmacros
+    say "A deferred and an unknown recipient: $2 on $1"
+    made_root "$root" "$1" "corosync,libnss3-tools,$2" && lone_arbiter "$root" || return
+    step server "useradd -m late && useradd -m ops && echo \"o'brien: ops\" >>/etc/aliases && newaliases"
+    step server "printf 'to=%s\\n' late@localhost unknown@localhost \"o'brien@localhost\" >$mail_settings"
+    check "the mail server defers one recipient" configure_mail server \
+        'postconf "smtpd_recipient_restrictions=check_recipient_access inline:{late@localhost=DEFER}"' \
+        "echo 'MAIN_ACL_CHECK_RCPT = \${if eq{\$local_part}{late}{defer}{accept verify = recipient}}' >$macros"
+    soon "it listens" on server 'ss -Hltn sport 25 | grep .'
+    fails_to_reload
+    soon "another one gets the alarm" has_mails server ops 1
+    fails_to_reload
+    soon "and the next one" has_mails server ops 2
+    check "the deferred one has neither" on server 'test ! -s /var/mail/late'
+    check "the doctor warns" finds server 'corosync-qnetd-tool doctor' hook-failed
+    step server 'systemctl restart corosync-qnetd'
+    check "the mail server accepts it again" configure_mail server 'postconf -X smtpd_recipient_restrictions' "rm $macros"
+    tries=120 soon "it gets both, despite the restart" has_mails server late 2
+    sleep 35
+    check "and no more" has_mails server late 2
+    check "the other one has no duplicate" has_mails server ops 2
+    lan_down
+}
+
+installs() { online server "DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends $1"; }
+
+# These have only a sendmail program. node3 is their relay.
+small_mail_servers() {
+    local commands=0 relay=$roots/trixie-postfix-root
+    say "Mail servers in the arbiter's sandbox"
+    small_root && made_root "$relay" trixie corosync,libnss3-tools,postfix && lone_arbiter "$small_root" || return
+    plugs_in node3 4 && node_root=$relay boots node3
+    check "the relay is set up" configure_mail node3 \
+        'useradd ops; postconf myhostname=relay.example.org mydestination=example.org inet_interfaces=all smtpd_peername_lookup=no' false
+    step server "printf '%s\\n' to=ops@example.org from=arbiter@example.org >$mail_settings"
+    check "without a mail server, the doctor warns" finds server 'corosync-qnetd-tool doctor' 'has no mail server'
+    check "apt knows the packages" online server 'apt-get update'
+
+    check "ssmtp is installed" installs ssmtp
+    step server 'echo mailhub=10.0.0.4 >/etc/ssmtp/ssmtp.conf'
+    group_cures 1
+    check "dma is installed" installs dma
+    step server 'echo SMARTHOST 10.0.0.4 >>/etc/dma/dma.conf'
+    group_cures 2
+
+    check "nullmailer is installed" installs nullmailer
+    check "the group does not help it, and the test says why" finds server 'corosync-qnetd-tool test-hooks' \
+        "nullmailer cannot send from the arbiter's systemd sandbox"
+    check "Exim replaces it" installs exim4-daemon-light
+    step server "systemctl restart exim4; echo to=root >$mail_settings"
+    soon "the test then succeeds" on server 'corosync-qnetd-tool test-hooks'
+    check "and so does the doctor" doctor_lacks server corosync-qnetd-tool '.code == "hook-failed"'
+    lan_down
+}
+group_cures() { # NUMBER OF THE MAIL
+    step server 'usermod -G "" coroqnetd && systemctl restart corosync-qnetd'
+    step server '! corosync-qnetd-tool test-hooks'
+    says 'systemd sandbox'
+    documented server "$(sed -n 's/.*Run "\(usermod[^"]*\)".*/\1/p' "$work/output" | grep . || echo false)" docs/guide/monitoring.md
+    step server 'corosync-qnetd-tool test-hooks'
+    soon "the mail arrives" has_mails node3 ops "$1"
+}

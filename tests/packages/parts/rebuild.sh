@@ -6,12 +6,14 @@ rebuilt_arbiter() {
     local commands=0 token hooks=/etc/corosync/qnetd/hooks.d
     local settings="/etc/default/corosync-qnetd /etc/corosync/qdevice-mail.conf $hooks/*"
     local describe="stat -c '%N %U %G %a' $settings && cat $settings"
+    local install_sendmail="printf '#!/bin/sh\\ncat | logger\\n' | install /dev/stdin /usr/sbin/sendmail"
     say "An arbiter is destroyed and rebuilt"
     installed_machines "$small_root" || return
     all_join
     step server "echo 'COROSYNC_QNETD_OPTIONS=\"-s req -m 77\"' >/etc/default/corosync-qnetd"
     step server '(echo to=ops@example.org; echo from=arbiter@example.org) >/etc/corosync/qdevice-mail.conf'
     step server "ln -s /usr/share/corosync-qnetd/hooks/mail $hooks/"
+    step server "$install_sendmail"
     step server "printf '#!/bin/sh\\nlogger own-hook-ran\\n' | install -g coroqnetd -m 755 /dev/stdin $hooks/own"
     step server 'systemctl restart corosync-qnetd'
     step server 'corosync-qnetd-certutil --bundle -n gone >gone.sh'
@@ -48,7 +50,8 @@ rebuilt_arbiter() {
     soon "the nodes have the vote" votes 2
     soon "it learns again that the cluster requires TLS" on server \
         'grep "\"requires_tls\":true" /var/lib/corosync-qnetd/state.clusters'
-    step server "printf '#!/bin/sh\\ncat | logger\\n' | install /dev/stdin /usr/sbin/sendmail"
+    check "the doctor misses the mail server" finds server 'corosync-qnetd-tool doctor' 'has no mail server'
+    step server "$install_sendmail"
     step server 'corosync-qnetd-tool test-hooks'
     soon "the hook runs" finds server 'journalctl' own-hook-ran
     soon "mail goes to the same address" finds server 'journalctl' 'To: ops@example.org'

@@ -13,16 +13,34 @@ use qdevice_system::answer::Source;
 use qdevice_system::clock;
 use qdevice_system::ipc::QdeviceJson;
 use qdevice_system::notify::hooks;
+use std::env;
 use std::io::ErrorKind;
+use std::net::{Ipv4Addr, TcpStream};
 use std::path::Path;
+use std::time::Duration;
 
 /// Lists the hooks in a directory that run, and those that do not. `tool` is the name of the
 /// daemon's tool.
 pub fn check_hooks(directory: &Path, tool: &str, socket: &Path) -> Vec<Finding> {
     // Both daemons take the same request. A stopped one says nothing about its hooks.
     let ask = || Source::at(socket).read(&QdeviceJson::Hooks.line()).ok();
-    describe_hooks(directory, tool, ask)
+    let has_server = || has_mail_server(tool, hooks::SEARCH_PATH, SMTP_PORT);
+    describe_hooks(directory, tool, ask, has_server)
 }
+
+/// Whether the supplied mail hook has a `sendmail`, or a server that the arbiter's sandbox lets it
+/// use instead.
+fn has_mail_server(tool: &str, search_path: &str, smtp_port: u16) -> bool {
+    let server = (Ipv4Addr::LOCALHOST, smtp_port).into();
+    let listens = || TcpStream::connect_timeout(&server, Duration::from_secs(1)).is_ok();
+    env::split_paths(search_path).any(|directory| directory.join("sendmail").is_file())
+        || (tool == "corosync-qnetd-tool" && listens())
+}
+
+const SMTP_PORT: u16 = 25;
+
+/// Identifies the supplied mail hook and its copies. Other mail hooks may need no mail server.
+const MAIL_HOOK_LINE: &str = r#"exec "/usr/libexec/corosync-$COROSYNC_EVENT_SOURCE-mail""#;
 
 /// Lets the daemon run its hooks for the event `hook-test`, and prints how they have ended.
 pub fn test_hooks(context: &Context) -> Exit {
@@ -32,7 +50,8 @@ pub fn test_hooks(context: &Context) -> Exit {
     };
     let directory = Path::new(&report.path);
     let tool = context.tool.name;
-    let mut findings = describe_hooks(directory, tool, || Some(report.clone()));
+    // The mail hook has just said itself whether it has a mail server.
+    let mut findings = describe_hooks(directory, tool, || Some(report.clone()), || true);
     if report.hooks.is_empty() {
         let remedy = format!("put an executable file into {}", directory.display());
         findings.push(Finding::error(
@@ -48,6 +67,7 @@ fn describe_hooks(
     directory: &Path,
     tool: &str,
     ask_daemon: impl FnOnce() -> Option<HooksReport>,
+    has_mail_server: impl Fn() -> bool,
 ) -> Vec<Finding> {
     let found = hooks::installed(directory);
     let shown = directory.display();
@@ -67,7 +87,17 @@ fn describe_hooks(
         ask_daemon()
     };
     let runs = found.hooks.iter().map(|hook| {
+        let needs_server = hooks::has_line(hook, MAIL_HOOK_LINE);
         let hook = hook.display().to_string();
+        if needs_server && !has_mail_server() {
+            return Finding::warning(
+                Code::HookFailed,
+                format!("Hook {hook} cannot send email, because this host has no mail server"),
+                by_hand(format!(
+                    "install a mail server such as Postfix or Exim, and run {tool} test-hooks"
+                )),
+            );
+        }
         match report.as_ref().map(|report| report.hooks.get(&hook)) {
             Some(Some(results)) => describe_results(&hook, results, tool),
             Some(None) => Finding::ok(format!("Hook {hook} has not run since the daemon started")),
@@ -126,7 +156,7 @@ mod tests {
         for (name, mode) in [("mail", 0o755), ("mail.bak", 0o755), ("open", 0o777)] {
             test_support::script::install(&dir.path().join(name), mode, "#!/bin/sh\n");
         }
-        let found = describe_hooks(dir.path(), "tool", || None);
+        let found = describe_hooks(dir.path(), "tool", || None, || false);
         let texts: Vec<&str> = found.iter().map(|finding| &*finding.text).collect();
         let [refused, runs, skipped] = texts[..] else {
             panic!("{texts:?}");
@@ -136,10 +166,38 @@ mod tests {
         assert!(skipped.contains("/mail.bak: its name"), "{skipped}");
         assert_eq!(found[0].code, Code::HookRefused);
         test_support::script::apply(found[0].remedy.as_deref());
-        let codes: Vec<Code> = describe_hooks(dir.path(), "tool", || None)
+        let codes: Vec<Code> = describe_hooks(dir.path(), "tool", || None, || false)
             .iter()
             .map(|one| one.code)
             .collect();
         assert_eq!(codes, [Code::Passed; 3]);
+    }
+
+    #[test]
+    fn mail_hook_without_mail_server_is_a_warning() {
+        if test_support::skip::without_root() {
+            return;
+        }
+        let dir = tempfile::tempdir().unwrap();
+        let hook = include_str!("../../../../dist/mail-hook");
+        test_support::script::install(&dir.path().join("mail"), 0o755, hook);
+        let code = |has_server| describe_hooks(dir.path(), "tool", || None, || has_server)[0].code;
+        assert_eq!([code(false), code(true)], [Code::HookFailed, Code::Passed]);
+    }
+
+    #[test]
+    fn only_the_arbiter_can_do_without_sendmail() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().to_str().unwrap();
+        let can_send = |port| {
+            ["corosync-qnetd-tool", "corosync-qdevice-tool"]
+                .map(|tool| has_mail_server(tool, path, port))
+        };
+        let refusing = test_support::refusing::RefusingPort::reserve();
+        let server = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        assert_eq!(can_send(refusing.address().port()), [false, false]);
+        assert_eq!(can_send(server.local_addr().unwrap().port()), [true, false]);
+        test_support::script::install(&dir.path().join("sendmail"), 0o755, "#!/bin/sh\n");
+        assert_eq!(can_send(refusing.address().port()), [true, true]);
     }
 }
