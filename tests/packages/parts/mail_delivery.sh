@@ -158,7 +158,7 @@ lone_arbiter() { # ROOT
 has_mails() { on "$1" "grep -c ^Subject: /var/mail/$2 | grep -x $3"; }
 
 recipients_trial() { # SUITE PACKAGE
-    local commands=0 root=$roots/$1-$2-root macros=/etc/exim4/exim4.conf.localmacros
+    local root=$roots/$1-$2-root macros=/etc/exim4/exim4.conf.localmacros
     say "A deferred and an unknown recipient: $2 on $1"
     made_root "$root" "$1" "corosync,libnss3-tools,$2" && lone_arbiter "$root" || return
     step server "useradd -m late && useradd -m ops && echo \"o'brien: ops\" >>/etc/aliases && newaliases"
@@ -186,7 +186,7 @@ installs() { online server "DEBIAN_FRONTEND=noninteractive apt-get install -y --
 
 # These have only a sendmail program. node3 is their relay.
 small_mail_servers() {
-    local commands=0 relay=$roots/trixie-postfix-root
+    local relay=$roots/trixie-postfix-root
     say "Mail servers in the arbiter's sandbox"
     small_root && made_root "$relay" trixie corosync,libnss3-tools,postfix && lone_arbiter "$small_root" || return
     plugs_in node3 4 && node_root=$relay boots node3
