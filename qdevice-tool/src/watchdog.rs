@@ -56,6 +56,7 @@ pub(crate) fn shortfall(
     };
     let needed = sync.div_ceil(1000) + MARGIN;
     let twice = needed * 2;
+    let delay = delay_start(sbd, fencing_time(twice, sync_timeout, None));
     // If a disk cannot be read, the running sbd still shows that it has disks.
     let fix = match sbd.configured.as_ref().or(watchdog.as_ref()) {
         Ok(configured) if sbd.configured.is_ok() && fits(configured) => {
@@ -67,6 +68,7 @@ pub(crate) fn shortfall(
             Step::ByHand(format!(
                 "set stonith-timeout above {twice}, and fencing-timeout if the cluster has that property"
             )),
+            delay,
             Step::StopCluster,
             Step::ByHand(format!(
                 "run sbd -d {disk} -1 {needed} -4 {twice} create on one node, and repeat this for each additional disk"
@@ -75,12 +77,10 @@ pub(crate) fn shortfall(
         ]),
         Ok(Watchdog { disk: None, .. }) | Err(_) => by_hand(format!(
             "set stonith-watchdog-timeout to {twice}, and fencing-watchdog-timeout if the cluster has that property. Then set \
-             SBD_WATCHDOG_TIMEOUT={needed} in {} on every node, and SBD_DELAY_START=yes, so that a node \
-             which reboots is not declared fenced after its return. That delays the start by {twice} s, which \
-             must be less than TimeoutStartSec of sbd.service (90 s by default)",
+             SBD_WATCHDOG_TIMEOUT={needed} in {} on every node",
             sbd.file.display(),
         ))
-        .then([Step::StopCluster, Step::StartCluster]),
+        .then([delay, Step::StopCluster, Step::StartCluster]),
     };
     Some(Shortfall {
         is_certain,
@@ -88,6 +88,32 @@ pub(crate) fn shortfall(
         fix,
     })
 }
+
+/// Returns the seconds that can pass from the failure of a node until it is declared fenced.
+///
+/// corosync needs `ring_ms` to notice the failure, and then waits up to `sync_timeout` for the
+/// device. Fencing itself takes `reset_wait` seconds.
+pub(crate) fn fencing_time(reset_wait: u64, sync_timeout: Millis, ring_ms: Option<u64>) -> u64 {
+    let before = ring_ms.unwrap_or(DEFAULT_RING_MS) + u64::from(sync_timeout.0);
+    before.div_ceil(1000).saturating_add(reset_wait)
+}
+
+/// Returns the step that delays the start of sbd for longer than `fencing_time`. It keeps a delay
+/// that is longer already.
+pub(crate) fn delay_start(sbd: &Sbd, fencing_time: u64) -> Step {
+    let round = (fencing_time / 30 + 1).saturating_mul(30);
+    let delay = round.max(sbd.delay.unwrap_or(0));
+    // crmsh requires a limit of at least 1.2 times the delay.
+    let limit = delay.saturating_add(delay / 4);
+    Step::ByHand(format!(
+        "set TimeoutStartSec={limit} in a drop-in for sbd.service and SBD_DELAY_START={delay} in \
+         {} on every node (see SBD in cluster-tools.md in the manual)",
+        sbd.file.display()
+    ))
+}
+
+/// Sum of corosync's default `token` and `consensus` with two nodes.
+const DEFAULT_RING_MS: u64 = 6600;
 
 /// Safety margin that the SBD and Pacemaker documentation recommends, in seconds.
 const MARGIN: u64 = 5;
@@ -103,11 +129,13 @@ mod tests {
             let watchdog = Ok(Watchdog {
                 seconds,
                 disk: None,
+                msgwait: None,
                 may_be_newer: false,
             });
             let sbd = Sbd {
                 file: "/etc/default/sbd".into(),
                 is_file_newer: false,
+                delay: None,
                 running: None,
                 configured: watchdog.clone(),
             };
@@ -120,17 +148,19 @@ mod tests {
         let running = Ok(Watchdog {
             seconds: 5,
             disk: Some("/dev/second".to_owned()),
+            msgwait: None,
             may_be_newer: false,
         });
         let sbd = Sbd {
             file: "/etc/default/sbd".into(),
             is_file_newer: false,
+            delay: None,
             running: Some(running.clone()),
             configured: Err(Unknown("/dev/first does not answer".to_owned())),
         };
         let fix = shortfall(&sbd, &running, Millis(30_000)).unwrap().fix;
         assert!(fix.contains("sbd -d /dev/second -1 35"), "{fix}");
-        for property in ["stonith-timeout", "fencing-timeout"] {
+        for property in ["stonith-timeout", "fencing-timeout", "SBD_DELAY_START=120"] {
             assert!(fix.contains(property), "{fix}");
         }
     }

@@ -5,8 +5,8 @@ use super::situation::{Machine, Network, Situation};
 use super::{DAEMON, commands, reach, routes};
 use crate::reports;
 use crate::site::{
-    Addresses, CONF, COROSYNC, Known, Pacemaker, Process, QDEVICE, SHARED_CONF, Site, Unknown,
-    Votequorum, corosync_log, is_own_address, known, resolve,
+    Addresses, CONF, COROSYNC, Known, Pacemaker, Process, QDEVICE, SHARED_CONF, SbdFiles, Site,
+    Unknown, Votequorum, corosync_log, is_own_address, known, resolve,
 };
 use libqdevice::base::{Millis, NodeId};
 use libqdevice::report::Code;
@@ -161,6 +161,7 @@ struct MachineQuestions {
     starts_corosync_at_boot: Question<anyhow::Result<bool>>,
     is_daemon_masked: Question<bool>,
     pacemaker: Question<Known<Pacemaker>>,
+    sbd_start_limit: Question<Option<u64>>,
     /// Whether the shared file exists, and whether HA manages a guest.
     proxmox: Question<(bool, bool)>,
 }
@@ -182,6 +183,7 @@ impl MachineQuestions {
                 QDEVICE.is_masked()
             }),
             pacemaker: ask("Pacemaker", Pacemaker::look),
+            sbd_start_limit: ask("the sbd unit", || SbdFiles::default().start_limit()),
             proxmox: ask("/etc/pve", || {
                 let resources = fs::read_to_string("/etc/pve/ha/resources.cfg");
                 (
@@ -207,6 +209,7 @@ impl MachineQuestions {
             is_daemon_masked: self.is_daemon_masked.answer() == Ok(true),
             last_versions: BTreeMap::new(),
             pacemaker: known(self.pacemaker),
+            sbd_start_limit: self.sbd_start_limit.answer().ok().flatten(),
             has_proxmox_ha,
             file_tests: Vec::new(),
         }

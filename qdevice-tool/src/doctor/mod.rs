@@ -14,7 +14,7 @@
 //! conf          checks corosync.conf
 //! corosync      finds out why corosync does not run
 //! timing        compares the timeouts with each other
-//! sbd           finds an sbd that would reset a healthy node
+//! sbd           finds an sbd that would reset a healthy node, or keep one from rejoining
 //! combinations  finds clusters that a quorum device harms
 //! machines      finds arbiters that fail together with a node
 //! quorum        finds dangerous states of votequorum, and explains a missing quorum if the daemon cannot
@@ -60,6 +60,7 @@ mod verdict;
 pub(crate) use hosts::nodes_without_vote;
 pub(crate) use pacemaker::what_defeats_vote;
 pub(crate) use rows::forecast;
+pub(crate) use sbd::sbd_start_warning;
 pub(crate) use situation::Situation;
 pub(crate) use verdict::{Verdict, is_risk};
 
@@ -265,6 +266,7 @@ fn findings(situation: &Situation) -> Vec<Finding> {
     findings.extend(corosync::check_members(situation));
     findings.extend(corosync::check_node_lists(situation));
     findings.extend(pacemaker::check(situation));
+    findings.extend(sbd::check_start(situation));
     findings
 }
 

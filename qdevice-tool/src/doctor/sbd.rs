@@ -1,13 +1,17 @@
-//! Finds an sbd that would reset a healthy node because of the quorum device.
+//! Finds an sbd that would reset a healthy node because of the quorum device, or keep a node
+//! from rejoining after a reboot.
 
 use super::situation::Situation;
-use crate::site::Watchdog;
-use crate::watchdog::shortfall;
+use crate::site::{Pacemaker, Sbd, SbdFiles, Votequorum, Watchdog};
+use crate::watchdog::{delay_start, fencing_time, shortfall};
 use libqdevice::client::ClientConfig;
 use libqdevice::report::{Code, Severity};
-use qdevice_cli::doctor::no_permission;
+use qdevice_cli::doctor::{no_permission, with_fix};
 use qdevice_health::checks::Finding;
-use qdevice_health::fix::by_hand;
+use qdevice_health::fix::{Fix, by_hand};
+use qdevice_system::daemon_options::qdevice_socket;
+use qdevice_system::deadline;
+use std::path::Path;
 
 /// Judges the timeouts that can be read. Returns nothing without SBD.
 ///
@@ -48,4 +52,51 @@ pub(super) fn check(situation: &Situation, config: &ClientConfig) -> Option<Find
             config.sync_timeout.0
         )),
     })
+}
+
+/// Describes the finding of [`check_start`] for `join`.
+pub(crate) fn sbd_start_warning(socket: &Path, votequorum: Votequorum) -> Option<String> {
+    let situation = deadline::within(deadline::DOCTOR, || {
+        Sbd::look(&SbdFiles::default())?;
+        Some(Situation::look(&qdevice_socket(socket), votequorum))
+    })?;
+    check_start(&situation).as_ref().map(with_fix)
+}
+
+/// Finds a start delay that is longer than systemd allows, or shorter than fencing takes.
+pub(super) fn check_start(situation: &Situation) -> Option<Finding> {
+    let sbd = situation.site.sbd.as_ref()?;
+    let config = situation.config()?.ok()?;
+    let (watchdog, delay) = (sbd.configured.as_ref().ok()?, sbd.delay?);
+    // The fix of that finding changes the timeouts, and has the delay for the new ones.
+    if shortfall(sbd, &sbd.configured, config.sync_timeout).is_some() {
+        return None;
+    }
+    let view = situation.view();
+    let ring_ms = view.and_then(|view| Some(view.token_ms? + view.consensus_ms?));
+    let fencing = fencing_time(watchdog.reset_wait(), config.sync_timeout, ring_ms);
+    let text = match situation.machine.sbd_start_limit {
+        Some(limit) if delay >= limit => format!(
+            "sbd delays its start by {delay} s, but systemd only waits {limit} s for it, so \
+             neither sbd nor Pacemaker will start after a reboot"
+        ),
+        _ if delay <= fencing && may_fence(situation, watchdog) => format!(
+            "sbd delays its start by {delay} s, but fencing can take {fencing} s. If this node \
+             reboots quickly, it can be declared fenced after its return, which stops its Pacemaker"
+        ),
+        _ => return None,
+    };
+    let fix = Fix::new([delay_start(sbd, fencing)]);
+    Some(Finding::warning(Code::Timeouts, text, fix))
+}
+
+/// Whether Pacemaker may rely on sbd to fence a node.
+fn may_fence(situation: &Situation, watchdog: &Watchdog) -> bool {
+    match &situation.machine.pacemaker {
+        Ok(Pacemaker::Unused) => false,
+        Ok(Pacemaker::Running(settings)) => {
+            settings.has_fencing && (watchdog.disk.is_some() || settings.has_watchdog_timeout)
+        }
+        Ok(Pacemaker::Stopped) | Err(_) => true,
+    }
 }

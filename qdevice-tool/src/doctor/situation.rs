@@ -51,6 +51,8 @@ pub(crate) struct Machine {
     /// The `config_version` that each node has last sent.
     pub(crate) last_versions: BTreeMap<NodeId, u64>,
     pub(crate) pacemaker: Known<Pacemaker>,
+    /// Seconds after which systemd ends a start of sbd. `None` without a known limit.
+    pub(crate) sbd_start_limit: Option<u64>,
     /// Whether Proxmox VE manages guests with HA.
     pub(crate) has_proxmox_ha: bool,
     /// Results of the checks of heuristics commands, hooks and option files.

@@ -66,6 +66,9 @@ pub(crate) fn join(context: &Context, votequorum: Votequorum, options: &JoinOpti
         for text in crate::doctor::what_defeats_vote(&context.socket, votequorum) {
             change.note(&text);
         }
+        if let Some(text) = crate::doctor::sbd_start_warning(&context.socket, votequorum) {
+            change.note(&text);
+        }
         Ok(())
     })
 }

@@ -5,6 +5,7 @@
 //! timeout is in the header of that disk. sbd keeps the timeout of its start there too, although it
 //! restarts the watcher of a disk whose header has changed.
 
+use super::pacemaker::is_true;
 use super::{Known, Unknown};
 use qdevice_system::option_files::{last_value, words};
 use qdevice_system::program::output_of;
@@ -56,6 +57,9 @@ pub(crate) struct Sbd {
     pub(crate) is_file_newer: bool,
     /// Watchdog after the next start.
     pub(crate) configured: Known<Watchdog>,
+    /// Seconds by which sbd delays its next start, and with it that of Pacemaker. `None` if
+    /// `configured` is unknown.
+    pub(crate) delay: Option<u64>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -63,8 +67,30 @@ pub(crate) struct Watchdog {
     pub(crate) seconds: u64,
     /// The disk that has this timeout. sbd needs no quorum while its disks answer.
     pub(crate) disk: Option<String>,
+    /// Seconds that `fence_sbd` waits after it has written to that disk.
+    pub(crate) msgwait: Option<u64>,
     /// Whether the header of the disk may be newer than sbd, which then runs with another timeout.
     pub(crate) may_be_newer: bool,
+}
+
+impl Watchdog {
+    /// Returns the seconds after which the other nodes assume that a node has reset itself. Without
+    /// a disk, this is the recommended `stonith-watchdog-timeout`.
+    pub(crate) fn reset_wait(&self) -> u64 {
+        self.msgwait.unwrap_or(self.seconds.saturating_mul(2))
+    }
+}
+
+impl SbdFiles {
+    /// Returns the seconds after which systemd ends a start of sbd. `None` without sbd or without a
+    /// known limit.
+    pub(crate) fn start_limit(&self) -> Option<u64> {
+        if !self.conf.exists() {
+            return None;
+        }
+        let property = output_of("systemctl", &["show", "--property=TimeoutStartUSec", "sbd"]);
+        time_span(property.ok()?.strip_prefix("TimeoutStartUSec=")?)
+    }
 }
 
 impl Sbd {
@@ -82,7 +108,11 @@ impl Sbd {
         if !needs_quorum {
             return None;
         }
-        let configured = text.and_then(|text| configured(&text));
+        let configured = text.clone().and_then(|text| configured(&text));
+        let delay = match (&text, &configured) {
+            (Ok(text), Ok(watchdog)) => Some(start_delay(text, watchdog)),
+            _ => None,
+        };
         let mut is_file_newer = false;
         let running = watchers.map(|watchers| {
             let disk_watchers = watchers.iter().filter(|watcher| watcher.is_of_disk());
@@ -106,6 +136,7 @@ impl Sbd {
             running,
             is_file_newer,
             configured,
+            delay,
         })
     }
 
@@ -169,12 +200,16 @@ fn header(disk: &str) -> Known<String> {
 }
 
 fn of_header(disk: &str, header: &str) -> Known<Watchdog> {
-    let mut lines = header.lines();
-    let value = lines.find_map(|line| line.strip_prefix("Timeout (watchdog) :"));
-    match value.and_then(|value| value.trim().parse().ok()) {
+    let timeout = |name: &str| {
+        let mut fields = header.lines().filter_map(|line| line.split_once(':'));
+        let (_, value) = fields.find(|(key, _)| key.trim_end() == name)?;
+        value.trim().parse().ok()
+    };
+    match timeout("Timeout (watchdog)") {
         Some(seconds) => Ok(Watchdog {
             seconds,
             disk: Some(disk.to_owned()),
+            msgwait: timeout("Timeout (msgwait)"),
             may_be_newer: false,
         }),
         None => Err(Unknown(format!("the header of {disk} has no timeout"))),
@@ -217,8 +252,24 @@ fn configured(text: &str) -> Known<Watchdog> {
     Ok(Watchdog {
         seconds,
         disk: None,
+        msgwait: None,
         may_be_newer: false,
     })
+}
+
+/// Returns the seconds for which sbd sleeps at its start. [sbd: `main` in src/sbd-inquisitor.c]
+fn start_delay(text: &str, watchdog: &Watchdog) -> u64 {
+    match variable(text, "SBD_DELAY_START") {
+        Some(value) if is_true(&value.to_lowercase()) => watchdog.reset_wait(),
+        // sbd does not wait if the value is invalid.
+        Some(value) => seconds(&value).unwrap_or(0),
+        None => 0,
+    }
+}
+
+/// Parses a time that systemd prints, such as `1min 30s`. Returns `None` for `infinity`.
+fn time_span(text: &str) -> Option<u64> {
+    text.split_whitespace().map(seconds).sum()
 }
 
 fn watches_cluster(text: &str) -> bool {
@@ -308,6 +359,31 @@ mod tests {
             let found = configured(text).ok().map(|watchdog| watchdog.seconds);
             assert_eq!(found, seconds, "{text}");
         }
+    }
+
+    #[test]
+    fn reads_the_delay_as_sbd_does() {
+        let header = "Timeout (watchdog) : 35\nTimeout (loop)     : 1\nTimeout (msgwait)  : 90";
+        let disk = of_header("/dev/disk", header).unwrap();
+        let diskless = configured("SBD_WATCHDOG_TIMEOUT=35").unwrap();
+        for (value, delays) in [
+            ("no", [0, 0]),
+            ("soon", [0, 0]),
+            ("Yes", [90, 70]),
+            ("1", [90, 70]),
+            ("120", [120, 120]),
+            ("2min", [120, 120]),
+        ] {
+            let text = format!("SBD_DELAY_START={value}");
+            let found = [&disk, &diskless].map(|watchdog| start_delay(&text, watchdog));
+            assert_eq!(found, delays, "{value}");
+        }
+    }
+
+    #[test]
+    fn reads_the_start_limit_of_systemd() {
+        let found = ["45s\n", "2min 30s\n", "1h\n", "infinity\n"].map(time_span);
+        assert_eq!(found, [Some(45), Some(150), Some(3600), None]);
     }
 
     #[test]

@@ -20,4 +20,6 @@ mount --rbind "$dev" /dev
 mount --bind -o ro /proc/sys /proc/sys
 rights=-sys_boot,-sys_admin,-sys_nice,-sys_rawio
 export SBD_PACEMAKER="${SBD_PACEMAKER:-no}" SBD_SYNC_RESOURCE_STARTUP=no SBD_MOVE_TO_ROOT_CGROUP=no
+# Only the package trials wait for the delay.
+unset SBD_DELAY_START
 exec setpriv --bounding-set $rights --inh-caps $rights /run/sbd/usr/sbin/sbd -ZZ -R -w /dev/null "$@"

@@ -40,6 +40,7 @@ pub(crate) fn situation_of(site: Site, file: CorosyncConf) -> Situation {
             is_daemon_masked: false,
             last_versions: BTreeMap::new(),
             pacemaker: Ok(Pacemaker::Unused),
+            sbd_start_limit: None,
             has_proxmox_ha: false,
             file_tests: Vec::new(),
         },

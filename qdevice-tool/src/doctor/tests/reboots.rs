@@ -30,6 +30,7 @@ fn with_sbd(watchdog: Result<Watchdog, Unknown>) -> Situation {
         file: "/etc/default/sbd".into(),
         running: Some(watchdog.clone()),
         is_file_newer: false,
+        delay: None,
         configured: watchdog,
     });
     situation
@@ -128,6 +129,7 @@ fn short_watchdog_needs_a_disk_for_a_reboot() {
         let situation = with_sbd(Ok(Watchdog {
             seconds: 5,
             disk,
+            msgwait: None,
             may_be_newer: false,
         }));
         let verdict = diagnose(&situation).verdict;

@@ -1,4 +1,4 @@
-//! The value of `no-quorum-policy` that the doctor proposes beside SBD.
+//! The value of `no-quorum-policy` and the start delay that the doctor proposes beside SBD.
 
 use super::*;
 use crate::site::{PacemakerSettings, QuorumPolicy, Unknown, Watchdog};
@@ -63,6 +63,7 @@ fn other_fencing_needs_no_suicide() {
     let with_disk = Watchdog {
         seconds: 35,
         disk: Some("/dev/disk".to_owned()),
+        msgwait: None,
         may_be_newer: false,
     };
     for configured in [Ok(with_disk), Err(Unknown("the disk hangs".to_owned()))] {
@@ -90,4 +91,66 @@ fn warning_does_not_forbid_a_reboot() {
     let (text, verdict) = (status(&situation), diagnose(&situation).verdict);
     assert!(text.contains("can make a service run twice"), "{text}");
     assert_eq!(verdict.can_spare_host, Some(true), "{text}");
+}
+
+/// Returns the finding about the start of sbd, with its fix.
+fn start_warning(situation: &Situation) -> Option<String> {
+    let diagnosis = diagnose(situation);
+    assert_eq!(diagnosis.verdict.can_spare_host, Some(true));
+    let finding = diagnosis.problems().find(|it| it.code == Code::Timeouts)?;
+    assert_eq!(finding.severity, Severity::Warning);
+    Some(doctor::with_fix(finding))
+}
+
+#[test]
+fn delay_must_outlast_fencing_and_fit_the_unit() {
+    let of_guide = "TimeoutStartSec=150 in a drop-in for sbd.service and SBD_DELAY_START=120 in";
+    for (delay, limit, words) in [
+        (0, Some(90), &["fencing can take 107 s", of_guide][..]),
+        (107, None, &["fencing can take 107 s", of_guide]),
+        (70, Some(45), &["systemd only waits 45 s", of_guide]),
+        (200, Some(200), &["Sec=250", "SBD_DELAY_START=200"]),
+        (108, None, &[]),
+        (120, Some(150), &[]),
+    ] {
+        let mut situation = cluster(2, QuorumPolicy::Stop);
+        situation.site.sbd.as_mut().unwrap().delay = Some(delay);
+        situation.machine.sbd_start_limit = limit;
+        let warning = start_warning(&situation);
+        assert_eq!(warning.is_none(), words.is_empty(), "{delay}: {warning:?}");
+        for word in words {
+            assert!(warning.as_ref().unwrap().contains(word), "{warning:?}");
+        }
+    }
+}
+
+#[test]
+fn longer_token_needs_longer_delay() {
+    let mut situation = cluster(2, QuorumPolicy::Stop);
+    situation.site.sbd.as_mut().unwrap().delay = Some(120);
+    let corosync = situation.site.corosync.as_mut().unwrap();
+    let view = &mut corosync.as_mut().unwrap().view;
+    (view.token_ms, view.consensus_ms) = (Some(30_000), Some(36_000));
+    let warning = start_warning(&situation).unwrap();
+    assert!(warning.contains("SBD_DELAY_START=180"), "{warning}");
+}
+
+#[test]
+fn sbd_that_does_not_fence_needs_no_delay() {
+    for (has_fencing, has_watchdog_timeout, disk, warns) in [
+        (true, false, Some("/dev/disk"), true),
+        (true, false, None, false),
+        (false, true, None, false),
+    ] {
+        let mut situation = cluster(2, QuorumPolicy::Stop);
+        let sbd = situation.site.sbd.as_mut().unwrap();
+        sbd.configured.as_mut().unwrap().disk = disk.map(str::to_owned);
+        situation.machine.pacemaker = Ok(Pacemaker::Running(PacemakerSettings {
+            policy: QuorumPolicy::Stop,
+            has_fencing,
+            has_watchdog_timeout,
+            standby: BTreeSet::new(),
+        }));
+        assert_eq!(start_warning(&situation).is_some(), warns);
+    }
 }

@@ -250,6 +250,7 @@ impl World {
         let watchdog = |sbd: SbdModel, seconds| Watchdog {
             seconds,
             disk: sbd.has_disk.then(|| "/dev/disk".to_owned()),
+            msgwait: None,
             may_be_newer: false,
         };
         let device = r#"<primitive id="power" class="stonith" type="fence_ipmilan"/>"#;
@@ -285,6 +286,7 @@ impl World {
             sbd: node.sbd.map(|sbd| Sbd {
                 file: "/etc/default/sbd".into(),
                 is_file_newer: false,
+                delay: None,
                 running: node
                     .loaded
                     .as_ref()

@@ -21,10 +21,12 @@ fn assert_short_watchdog_is_refused(site: &mut Site, step: Step) {
     site.sbd = Some(Sbd {
         file: "/etc/default/sbd".into(),
         is_file_newer: false,
+        delay: None,
         running: None,
         configured: Ok(Watchdog {
             seconds: 5,
             disk: None,
+            msgwait: None,
             may_be_newer: false,
         }),
     });

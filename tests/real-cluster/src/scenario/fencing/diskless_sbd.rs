@@ -147,7 +147,8 @@ fn fence_with_sbd(
     for id in cluster.ids() {
         let host = cluster.node(id)?.host();
         let settings = format!(
-            "printf '%s\\n' SBD_WATCHDOG_TIMEOUT={seconds} SBD_PACEMAKER=yes >/etc/default/sbd"
+            "printf '%s\\n' SBD_WATCHDOG_TIMEOUT={seconds} SBD_PACEMAKER=yes \
+             SBD_DELAY_START=120 >/etc/default/sbd"
         );
         host.succeed("sh", &["-c", &settings])?;
         let sbd = Sbd::start(host)?;
