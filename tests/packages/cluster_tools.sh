@@ -5,6 +5,7 @@ set -u
 . "$(dirname "$0")/lib/common.sh"
 . "$here/lib/follow_guide.sh"
 . "$here/parts/callers.sh"
+. "$here/parts/sbd.sh"
 
 guide_pcs() {
     say "pcs"
@@ -18,56 +19,6 @@ guide_pcs() {
     on server 'systemctl stop pcsd'
     leads_to_vote $tools 'With a token'
     is_removed 'pcs quorum device remove'
-    lan_down
-}
-
-# The machines share the kernel of the host, so sbd gets /dev/null as its watchdog, and neither it
-# nor Pacemaker may reboot. With -ZZ, sbd only logs that it would reset its node.
-confine_sbd() { # NODE
-    on "$1" 'cd /etc/systemd/system && mkdir sbd.service.d pacemaker.service.d &&
-        printf "%s\n" [Service] "CapabilityBoundingSet=~CAP_SYS_BOOT CAP_SYS_ADMIN CAP_SYS_NICE CAP_SYS_RAWIO" |
-            tee sbd.service.d/trial.conf >pacemaker.service.d/trial.conf &&
-        printf "%s\n" ExecStart= "ExecStart=env SBD_MOVE_TO_ROOT_CGROUP=no /usr/sbin/sbd -ZZ -R \$SBD_OPTS -p /run/sbd.pid watch" \
-            >>sbd.service.d/trial.conf && systemctl daemon-reload && ! ls /dev/watchdog*'
-}
-both_online() { on node1 'crm_mon -1 | grep "Online:.*node1 node2"'; }
-service_runs_on() { on node1 "crm_resource --locate --resource service | grep -w $1"; }
-
-# A node that returns before the other one has declared it fenced must not start Pacemaker yet.
-guide_sbd() {
-    local name token begin
-    say "SBD without a disk, and a node that reboots after 30 s"
-    machines_have pcs pacemaker-cli-utils pacemaker sbd || return
-    fresh_machines || return
-    for name in node1 node2; do confine_sbd $name 2>/dev/null || return; done
-    pcs_cluster
-    step node1 'pcs cluster enable --all && pcs cluster stop --all'
-    step node1 'pcs stonith sbd enable watchdog=/dev/null --no-watchdog-validation'
-    step node1 'pcs cluster start --all --wait && pcs property set stonith-watchdog-timeout=10'
-    step node1 'pcs resource create service ocf:pacemaker:Dummy && pcs constraint location service prefers node2'
-    step server 'apt-get install -y -q corosync-qnetd'
-    for name in node1 node2; do step $name 'apt-get install -y -q corosync-qdevice'; done
-    makes_token
-    leads_to_vote $tools 'SBD without a disk'
-    tries=240 soon "Pacemaker runs on both nodes" both_online
-    tries=120 soon "the service runs on node2" service_runs_on node2
-
-    begin=$SECONDS
-    loses_power node2 3
-    sleep $((begin + 30 - SECONDS))
-    boots node2 &
-    tries=240 soon "node1 declares node2 fenced" on node1 'journalctl -t pacemaker-controld | grep "node2 was terminated"'
-    echo "        $((SECONDS - begin)) s after the power failure"
-    # The boot lasts longer than the minute for which `boots` waits.
-    wait $!
-    tries=240 soon "node2 then starts Pacemaker" on node2 'systemctl is-active pacemaker'
-    echo "        $((SECONDS - begin)) s after the power failure"
-    tries=120 soon "and rejoins" both_online
-    tries=120 soon "the service returns to it" service_runs_on node2
-    for name in node1 node2; do
-        check "$name has neither learnt of its own fencing nor asked for a reset" \
-            lacks 'allegedly just fenced|Would have fenced|instead of panicking' on $name 'journalctl --merge'
-    done
     lan_down
 }
 
@@ -247,4 +198,4 @@ commands_pcs() {
 }
 
 machines_have && c_packages &&
-    run_trials commands_pcs callers_pcs guide_pcs guide_sbd guide_pcs_new_node three_arbiters_pcs guide_crmsh three_arbiters_crmsh guide_proxmox
+    run_trials commands_pcs callers_pcs guide_pcs guide_sbd guide_sbd_45 guide_sbd_disk guide_sbd_disk_45 guide_pcs_new_node three_arbiters_pcs guide_crmsh three_arbiters_crmsh guide_proxmox

@@ -152,6 +152,7 @@ typed() {
     command=${command/ OTHER/ node1}
     command=${command/%--fingerprint SHA256/--fingerprint ${fingerprint:-}}
     command=${command/ URL/ ${url:-}}
+    command=${command/ DISK/ ${disk:-}}
     # An administrator would answer the question of these commands on the terminal.
     case $command in
     *-tool\ remove | *-tool\ restore\ * | *-tool\ certs\ revoke\ * | *-tool\ force-quorum | *-tool\ backup\ *--move) command+=' --yes' ;;
