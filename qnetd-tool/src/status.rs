@@ -13,6 +13,7 @@ use qdevice_cli::tool::{Exit, print, print_json};
 use qdevice_cli::words;
 use qdevice_health::checks::Finding;
 use qdevice_health::fix::by_hand;
+use qdevice_health::judgement;
 use qdevice_system::answer::Failed;
 use qdevice_system::deadline::{self, TimeoutOption};
 use qdevice_system::{Format, address, clock};
@@ -128,6 +129,9 @@ struct Cluster<'a> {
     sentence: String,
     connected: Vec<NodeId>,
     missing: Vec<NodeId>,
+    /// Whether no connected node has reported its quorum yet.
+    #[serde(skip)]
+    is_connecting: bool,
     #[serde(skip)]
     report: &'a ClusterReport,
     #[serde(skip)]
@@ -147,6 +151,7 @@ impl<'a> Cluster<'a> {
             keeps_vote: verdict.keeps_vote,
             connected: report.nodes.iter().map(|node| node.id).collect(),
             missing: report.missing(),
+            is_connecting: judgement::ClusterDiagnosis::of(report).is_connecting,
             report,
             problem: diagnosis.problems.first(),
         };
@@ -155,7 +160,9 @@ impl<'a> Cluster<'a> {
     }
 
     fn severity(&self) -> Severity {
-        if !self.quorate {
+        if self.is_connecting {
+            Severity::Warning
+        } else if !self.quorate {
             Severity::Error
         } else if self.keeps_vote {
             Severity::Ok
@@ -166,6 +173,11 @@ impl<'a> Cluster<'a> {
 
     fn verdict(&self) -> String {
         let name = self.name.escape_debug();
+        if self.is_connecting {
+            return format!(
+                "Cluster \"{name}\" is connecting, and has not reported its quorum yet."
+            );
+        }
         if !self.quorate {
             return format!("Cluster \"{name}\" has NO QUORUM on its connected nodes.");
         }
@@ -215,7 +227,11 @@ impl<'a> Cluster<'a> {
 
     fn row(&self) -> Vec<String> {
         let connected = self.connected.len();
-        let quorum = if self.quorate { "quorate" } else { "blocked" };
+        let quorum = match (self.is_connecting, self.quorate) {
+            (true, _) => "unknown",
+            (false, true) => "quorate",
+            (false, false) => "blocked",
+        };
         vec![
             self.name.escape_debug().to_string(),
             self.algorithm.word().to_owned(),
@@ -382,6 +398,7 @@ impl<'a> Summary<'a> {
             [] => self.clusters.len().to_string(),
             _ => format!("{} connected", self.clusters.len()),
         };
+        let connecting = self.clusters.iter().filter(|one| one.is_connecting).count();
         match (
             &self.clusters[..],
             count(Severity::Error),
@@ -396,6 +413,9 @@ impl<'a> Summary<'a> {
                 format!(
                     "All {all} clusters are quorate and will keep this arbiter's vote if any one node fails."
                 )
+            }
+            (_, 0, _) if connecting > 0 => {
+                format!("The quorum of {connecting} of {all} clusters has not been reported yet.")
             }
             (_, 0, fragile) => format!(
                 "All {all} clusters are quorate, but {fragile} of them could be left without this arbiter's vote if one node fails."
@@ -457,6 +477,20 @@ mod tests {
         assert!(half.contains("east3, east4  refused"), "{half}");
         clusters[0].algorithm = Algorithm::Lms;
         assert!(text(&clusters[..1]).contains("is quorate and will keep this arbiter's vote"));
+    }
+
+    #[test]
+    fn connecting_cluster_has_unknown_quorum() {
+        let mut clusters = fixture::list().clusters;
+        clusters[1] = clusters[0].clone();
+        for node in &mut clusters[0].nodes {
+            node.quorate = false;
+            node.membership.clear();
+        }
+        let alone = text(&clusters[..1]);
+        assert!(alone.contains("is connecting, and has not"), "{alone}");
+        let both = text(&clusters);
+        assert!(both.starts_with("The quorum of 1 of 2 clusters"), "{both}");
     }
 
     #[test]

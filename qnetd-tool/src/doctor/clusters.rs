@@ -48,7 +48,11 @@ pub(super) fn problems(cluster: &ClusterReport, verdict: &Verdict) -> Vec<Findin
     let mut findings: Vec<Finding> = urgent.into_iter().flatten().chain(absent).collect();
     let name = cluster.name.escape_debug();
     let ask_node = "run corosync-qdevice-tool doctor on one of its nodes";
-    if found.lacks_quorum && worst(&findings) != Severity::Error {
+    if found.is_connecting {
+        let text = format!("The nodes of cluster \"{name}\" have not reported their quorum yet");
+        let remedy = format!("wait a moment. If this lasts, {ask_node}");
+        findings.push(Finding::warning(Code::Waiting, text, by_hand(remedy)));
+    } else if found.lacks_quorum && worst(&findings) != Severity::Error {
         let text = format!("No connected node of cluster \"{name}\" has quorum");
         findings.insert(0, Finding::error(Code::NoQuorum, text, by_hand(ask_node)));
     }
@@ -425,6 +429,19 @@ mod tests {
             }
         });
         assert!(text.contains("ERROR    No connected node of"), "{text}");
+    }
+
+    #[test]
+    fn unreported_quorum_is_not_called_lost() {
+        let text = found(|_, clusters| {
+            clusters.truncate(1);
+            for node in &mut clusters[0].nodes {
+                node.quorate = false;
+                node.membership.clear();
+            }
+        });
+        assert!(text.contains("have not reported their"), "{text}");
+        assert!(!text.contains("ERROR"), "{text}");
     }
 
     #[test]

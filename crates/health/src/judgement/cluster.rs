@@ -20,6 +20,8 @@ pub struct ClusterDiagnosis {
     pub inquorate: Vec<NodeId>,
     /// Whether no connected node has reported quorum.
     pub lacks_quorum: bool,
+    /// Whether the nodes have only just connected, so that their quorum and partitions are unknown.
+    pub is_connecting: bool,
     /// Connected nodes that do not see all the other connected nodes.
     pub split_off: Vec<NodeId>,
 }
@@ -49,6 +51,7 @@ impl ClusterDiagnosis {
             // The arbiter reserves the vote before it sends the ACK, and until a NACK is confirmed.
             without_vote: those(&|node| !report.has_vote(node) || node.ruling != Some(Vote::Ack)),
             lacks_quorum: report.nodes.iter().all(lacks_quorum),
+            is_connecting: !report.nodes.iter().any(has_reported),
             inquorate: those(&|node| has_reported(node) && lacks_quorum(node)),
         }
     }

@@ -379,6 +379,8 @@ fn of_table(found: ClusterDiagnosis) -> Vec<(Claim, Named)> {
         inquorate,
         lacks_quorum,
         split_off,
+        // This is not a claim about the cluster.
+        is_connecting: _,
     } = found;
     let all = if lacks_quorum { &inquorate[..] } else { &[] };
     let rows: [(Claim, &[NodeId]); 6] = [
