@@ -185,6 +185,12 @@
       <annotation name="org.freedesktop.DBus.Property.EmitsChangedSignal" value="const"/>
     </property>
     <!--
+     Arbiters of this node, each with its host, its port and whether it has accepted this node. Changes are not signalled.
+     -->
+    <property name="Arbiters" type="a(sqb)" access="read">
+      <annotation name="org.freedesktop.DBus.Property.EmitsChangedSignal" value="false"/>
+    </property>
+    <!--
      Whether the arbiter has accepted this node.
      -->
     <property name="Connected" type="b" access="read"/>

@@ -241,7 +241,7 @@
      -->
     <property name="Chosen" type="au" access="read"/>
     <!--
-     English sentence that says which partition wins, and why. The wording may change.
+     English sentence that says which partition wins and why, or why it has to wait for the vote. The wording may change.
      -->
     <property name="Explanation" type="s" access="read"/>
     <!--

@@ -44,6 +44,8 @@ pub(crate) struct Summary {
     heading: Heading,
     cluster: Option<String>,
     node: Option<NodeId>,
+    /// Whether this node has a quorum device. True if corosync.conf cannot be read.
+    has_device: bool,
     algorithm: Option<Algorithm>,
     quorate: Option<bool>,
     votes: Option<Votes>,
@@ -120,6 +122,7 @@ impl Summary {
             node: view
                 .map(|view| view.node)
                 .or(report.map(|report| report.node)),
+            has_device: situation.has_device(),
             algorithm: report.map(|report| report.server.algorithm),
             quorate: situation.is_quorate(),
             votes: view.map(|view| Votes {

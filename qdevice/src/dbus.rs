@@ -130,6 +130,11 @@ impl Qdevice {
         let Health { state, finding } = judge(report, None);
         let remedy = finding.remedy.map(String::from).unwrap_or_default();
         let health = (state.word(), finding.text, remedy);
+        let arbiters: Vec<(String, u16, bool)> = report
+            .all_servers()
+            .iter()
+            .map(|server| (server.host.clone(), server.port, server.is_connected()))
+            .collect();
         vec![
             Interface {
                 name: HEURISTICS,
@@ -165,7 +170,7 @@ impl Qdevice {
                     ("Ring", (ring.node.0, ring.seq).into()),
                     ("Quorum", quorum.word().into()),
                 ],
-                unsignalled: vec![("Health", health.into())],
+                unsignalled: vec![("Arbiters", arbiters.into()), ("Health", health.into())],
             },
         ]
     }

@@ -1,15 +1,15 @@
 //! Sentences about the arbiter's choice of a partition, for its tool and for D-Bus.
 
 use libqdevice::base::phrases::{nodes, sentence};
-use libqdevice::base::{Algorithm, NodeId, NodeNames, TieBreaker, Trigger, VoteReason};
-use libqdevice::report::{ClusterReport, Decision, WhatIf};
+use libqdevice::base::{Algorithm, NodeId, NodeNames, TieBreaker, Trigger, Vote, VoteReason};
+use libqdevice::report::{ClusterReport, Decision, NodeReport, WhatIf};
 use libqdevice::vote::Finding;
 use std::collections::BTreeSet;
 
 pub const NOT_ACTIVE: &str =
     "This arbiter is not active yet, because the cluster previously used another one.";
 
-/// Says which partition of a cluster wins, and why.
+/// Says which partition of a cluster wins and why, or why that partition has to wait for the vote.
 pub fn of_cluster(cluster: &ClusterReport) -> String {
     if cluster.awaits_nodes {
         return NOT_ACTIVE.to_owned();
@@ -27,10 +27,31 @@ pub fn of_cluster(cluster: &ClusterReport) -> String {
         }
         Finding::Nobody => "No partition can get the vote.".to_owned(),
         Finding::Partition { nodes, reason } => {
+            let has_vote = |node: &NodeReport| {
+                nodes.contains(&node.id) && node.current_vote == Some(Vote::Ack)
+            };
+            if !cluster.nodes.iter().any(has_vote) {
+                return handover(cluster, nodes);
+            }
             let partitions = cluster.nodes.iter().map(|node| &*node.membership);
             winner(cluster, nodes, *reason, partitions)
         }
     }
+}
+
+/// Says why the chosen partition does not have the vote yet.
+fn handover(cluster: &ClusterReport, winners: &BTreeSet<NodeId>) -> String {
+    let names = &cluster.names();
+    let ids: Vec<NodeId> = winners.iter().copied().collect();
+    let cause = match cluster.waits_for {
+        Some(waits) => format!("{} is disconnected and", names.phrase(waits.node)),
+        None => "another node".to_owned(),
+    };
+    format!(
+        "The arbiter is waiting before it gives the vote to the partition of {}, because {cause} \
+         may still be casting it.",
+        nodes(names, &ids)
+    )
 }
 
 /// Says why the partition of `winners` wins. `partitions` are those of the connected nodes.

@@ -143,6 +143,7 @@ fn hide_changing(value: &mut Value) {
             for (name, value) in members {
                 let is_changing = [
                     "Address",
+                    "Arbiters",
                     "ConnectedSince",
                     "Health",
                     "Host",
