@@ -1,22 +1,28 @@
 // @ts-check
-import {
-    $, Daemon, act, fact, fix, h, queued, readHistory, redraw, report, showEntries, showSentences,
-    starts, withPort,
-} from "./page.js";
-/** @typedef {{severity: string, code?: string, text: string, remedy?: string}} Finding */
+import { dropObsoleteErrors, onAction } from "./actions.js";
+import { readHistory, showEntries } from "./history.js";
+import { Daemon, isAdministrator, report } from "./host.js";
+import { $, cockpit, fact, fix, h, queued, redraw, showSentences, withPort } from "./page.js";
+/** @typedef {import("./host.js").Finding} Finding */
 
 const NAME = "org.corosync.Qdevice1", ROOT = "/org/corosync/Qdevice1";
 const TOOL = "corosync-qdevice-tool";
+/** Age at which the doctor's errors and failed checks are checked again. */
 const RETRY_MS = 15_000;
 
 /** @type {Record<string, string>} */
 const HEURISTICS = { undefined: "not run yet, or disabled", pass: "passed", fail: "failed" };
 
 const daemon = new Daemon("corosync-qdevice", NAME, ROOT, refresh);
-/** @type {any} properties of the daemon, or null if it is not running */
+/** @type {any} properties of the daemon, or null if it is not running or does not respond */
 let device = null;
 /** @type {any} report of the command `status`, which is complete only for an administrator */
 let status = {};
+/**
+ * Results of the slow commands, and the state of the node that they describe.
+ * @type {{state: string, time: number, findings: Finding[], forecast: string[]}|null}
+ */
+let examination = null;
 /** @type {string|undefined} when heuristics run, which only an administrator can find out */
 let heuristicsMode;
 
@@ -24,53 +30,101 @@ function refresh() {
     readDaemon();
     readStatus();
     showHistory();
+    show();
 }
 
-const readDaemon = queued(() => daemon.read(async () => {
-    const parts = ["Manager", "Net", "Heuristics"].map(part => daemon.properties(part));
-    device = Object.assign({}, ...await Promise.all(parts));
-    const { NodeName: name, NodeId: id, Cluster, Version } = device;
-    const node = name ? `${name} (node ${id})` : `Node ${id}`;
-    $("daemon").textContent = `${node} of cluster ${Cluster} · version ${Version}`;
-    showState();
-}, () => {
-    device = null;
-    $("daemon").textContent =
-        "corosync-qdevice is not running, or its D-Bus interface is disabled.";
-    showState();
-}));
-
-/** The parts of `status` that were current when the doctor was last started. */
-let examined = "";
+const readDaemon = queued(async () => {
+    device = await daemon.read(async () => {
+        const parts = ["Manager", "Net", "Heuristics"].map(part => daemon.properties(part));
+        return Object.assign({}, ...await Promise.all(parts));
+    });
+    show();
+});
 
 const readStatus = queued(async () => {
     status = await report(TOOL, "status");
-    showState();
-    const { sentences, findings, nodes, arbiters } = status;
+    show();
+    if (needsExamination()) examine();
+});
+
+/** Returns the parts of `status` whose change makes an examination obsolete. */
+function nodeState() {
+    const { quorate, votes, verdict, findings, nodes, arbiters } = status;
     // Every attempt to connect changes the state of an arbiter and the wording of its failure.
     const links = (/** @type {any[]} */ (arbiters ?? [])).map(({ state, vote_text }) =>
         [state === "connected", vote_text]);
     const codes = (/** @type {Finding[]} */ (findings ?? [])).map(({ code }) => code);
-    const state = JSON.stringify([sentences, codes, nodes, links]);
-    if (state === examined) return;
-    examined = state;
-    startExamination();
+    return JSON.stringify([quorate, votes, verdict?.sentences, codes, nodes, links]);
+}
+
+const currentExamination = () =>
+    isAdministrator() && examination?.state === nodeState() ? examination : null;
+
+function needsExamination() {
+    const current = currentExamination();
+    if (!current) return isAdministrator();
+    // An error can end without a change of `status`, for example while the daemon is stopped.
+    const mayEnd = (/** @type {Finding} */ { severity, code }) =>
+        severity === "error" || code === "check-failed";
+    return !cockpit.hidden && Date.now() - current.time > RETRY_MS && current.findings.some(mayEnd);
+}
+
+/** Runs the commands that are too slow to poll. */
+const examine = queued(async () => {
+    if (!needsExamination()) return;
+    const state = nodeState();
+    readHeuristicsMode();
+    const [doctor, forecast] = await Promise.all([report(TOOL, "doctor"), report(TOOL, "forecast")]);
+    examination = {
+        state,
+        time: Date.now(),
+        findings: doctor.findings ?? [{ severity: "error", text: `Cannot run ${TOOL} doctor.` }],
+        // Without quorum, the problems say what to repair.
+        forecast: forecast.quorate === false ? [] : forecast.sentences ?? [],
+    };
+    show();
 });
 
-/** Shows what `status` says. Without access to it, shows what the daemon says on D-Bus. */
+/** Runs apart from the examination, because `-s` keeps waiting for a daemon that hangs. */
+const readHeuristicsMode = queued(async () => {
+    heuristicsMode = (await report(TOOL, "-s")).heuristics?.mode;
+    show();
+});
+
+function show() {
+    if (device) {
+        const { NodeName: name, NodeId: id, Cluster, Version } = device;
+        const node = name ? `${name} (node ${id})` : `Node ${id}`;
+        $("daemon").textContent = `${node} of cluster ${Cluster} · version ${Version}`;
+    } else {
+        $("daemon").textContent = daemon.absence();
+    }
+    const isStopped = daemon.state === "stopped" && !status.arbiters?.length;
+    $("start").hidden = !isStopped || !status.has_device;
+    $("again").hidden = $("past").hidden = !isAdministrator();
+    showState();
+    showProblems();
+    const forecast = currentExamination()?.forecast ?? [];
+    $("outlook").hidden = !forecast.length;
+    redraw($("forecast"), forecast, text => h("li", {}, text));
+    dropObsoleteErrors();
+}
+
+/** Shows what `status` says. With limited access, shows what the daemon says on D-Bus. */
 function showState() {
-    const hasStatus = typeof status.quorate === "boolean";
-    $("state").hidden = !hasStatus && !device;
-    const isQuorate = hasStatus ? status.quorate : device?.Quorum === "quorate";
-    $("quorum").className = isQuorate ? "good" : "bad";
-    $("quorum").textContent = isQuorate ? "Quorate" : "No quorum";
-    showSentences($("verdict"), hasStatus ? status.sentences : []);
-    // An administrator finds the cause among the problems, with a better fix than the daemon's.
-    const [, cause, remedy] = !hasStatus && device ? device.Health : [];
-    $("why").textContent = cause ? `${cause}.` : "";
-    redraw($("cure"), remedy ? [remedy] : [], fix);
-    showTable($("members"), (status.nodes ?? []).map(memberCells));
-    showTable($("arbiters"), (status.arbiters ?? []).map(arbiterCells));
+    const summary = isAdministrator() ? status : {};
+    const [isQuorate, isSafe] = isAdministrator()
+        ? [status.quorate, status.verdict?.survives]
+        : [device && device.Quorum === "quorate", device?.Health[0] === "healthy"];
+    const [colour, heading] = typeof isQuorate !== "boolean" ? ["warn", "Quorum unknown"]
+        : isQuorate ? [isSafe ? "good" : "warn", "Quorate"] : ["bad", "No quorum"];
+    $("state").hidden = daemon.state === "unread" && !summary.sentences;
+    $("quorum").className = colour;
+    $("quorum").textContent = heading;
+    $("verdict").classList.toggle("risk", !isSafe);
+    showSentences($("verdict"), summary.sentences ?? []);
+    showTable($("members"), (summary.nodes ?? []).map(memberCells));
+    showTable($("arbiters"), (summary.arbiters ?? []).map(arbiterCells));
     redraw($("facts"), device ? facts() : [], ([name, value]) => fact(name, value));
     // Without the mode, only a result shows that heuristics are on.
     const areOff = heuristicsMode ? heuristicsMode === "off" : device?.Result === "undefined";
@@ -79,12 +133,13 @@ function showState() {
 
 /** Returns the names and values of the daemon's facts that no table shows. */
 function facts() {
-    const { Host, Port, Connected, Algorithm, Result } = device;
-    const arbiter = `${withPort(Host, Port)}, ${Connected ? "connected" : "not connected"}`;
+    /** @type {[string, number, boolean][]} */
+    const arbiters = isAdministrator() ? [] : device.Arbiters ?? [];
     return [
-        ...status.arbiters?.length ? [] : [["Arbiter", arbiter]],
-        ["Algorithm", Algorithm],
-        ["Heuristics", heuristicsMode === "off" ? "off" : HEURISTICS[Result] ?? Result],
+        ...arbiters.map(([host, port, isConnected]) =>
+            ["Arbiter", `${withPort(host, port)}, ${isConnected ? "connected" : "not connected"}`]),
+        ["Algorithm", device.Algorithm],
+        ["Heuristics", heuristicsMode === "off" ? "off" : HEURISTICS[device.Result] ?? device.Result],
     ];
 }
 
@@ -109,64 +164,50 @@ function showTable(/** @type {HTMLElement} */ body, /** @type {string[][]} */ ro
 }
 
 const showHistory = queued(async () => {
-    showEntries(await readHistory(TOOL), refresh);
+    if (isAdministrator()) showEntries(await readHistory(TOOL), refresh);
 });
 
-/** Replaces the obsolete problems and forecast with the finding of `status`, and checks again. */
-function startExamination() {
-    $("outlook").hidden = true;
-    $("findings").replaceChildren(...problems(status.findings ?? []),
-                                  h("li", { className: "none" }, "Checking…"));
-    examine();
-}
-
-let retryTimer = 0;
-
-/** Runs the commands that are too slow to poll. */
-const examine = queued(async () => {
-    const state = examined;
-    const commands = ["doctor", "forecast", "-s"];
-    const [doctor, forecast, details] = await Promise.all(commands.map(it => report(TOOL, it)));
-    if (state !== examined) return;
-    showFindings(doctor.findings ?? [{ severity: "error", text: `Cannot run ${TOOL} doctor.` }]);
-    // A check that has timed out would otherwise stay on the page until the status changes.
-    const hasFailed = (/** @type {Finding} */ { code }) => code === "check-failed";
-    clearTimeout(retryTimer);
-    if (doctor.findings?.some(hasFailed)) retryTimer = setTimeout(examine, RETRY_MS);
-    /** @type {string[]} */
-    const sentences = forecast.sentences ?? [];
-    redraw($("forecast"), sentences, text => h("li", {}, text));
-    // Without quorum, the problems say what to repair.
-    $("outlook").hidden = !sentences.length || forecast.quorate === false;
-    heuristicsMode = details.heuristics?.mode;
-    showState();
-});
-
-/** Returns the list items of the errors, then those of the warnings. */
-function problems(/** @type {Finding[]} */ findings) {
-    return ["error", "warning"]
-            .flatMap(severity => findings.filter(finding => finding.severity === severity))
-            .map(({ severity, text, remedy }) =>
-                h("li", { className: severity }, text, ...remedy ? [fix(remedy)] : []));
-}
-
-function showFindings(/** @type {Finding[]} */ findings) {
-    const items = problems(findings);
-    if (!items.length) items.push(h("li", { className: "ok" }, "No problems found."));
-    const passed = findings.filter(finding => finding.severity === "ok");
-    if (passed.length) {
-        const summary = `${passed.length} check${passed.length > 1 ? "s" : ""} passed`;
-        const list = h("ul", {}, ...passed.map(finding => h("li", {}, finding.text)));
-        const details = h("details", {}, h("summary", {}, summary), list);
-        items.push(h("li", { className: "none" }, details));
+/** Shows the findings of the doctor. Without them, shows the most urgent problem. */
+function showProblems() {
+    const examined = currentExamination()?.findings;
+    /** @type {Finding[]} */
+    const findings = examined ?? (device && !isAdministrator() ? [health()] : status.findings ?? []);
+    /** @type {(Finding|string[])[]} */
+    const items = ["error", "warning"]
+            .flatMap(severity => findings.filter(finding => finding.severity === severity));
+    const passed = findings.filter(({ severity }) => severity === "ok").map(({ text }) => text);
+    if (examined) {
+        if (!items.length) items.push({ severity: "ok", text: "No problems found." });
+        if (passed.length) items.push(passed);
+    } else if (isAdministrator() || daemon.state === "unread") {
+        items.push({ severity: "none", text: "Checking…" });
+    } else if (!items.length) {
+        items.push(device ? health() : { severity: "none", text: "There is no report from the daemon." });
     }
-    $("findings").replaceChildren(...items);
+    redraw($("findings"), items, item => Array.isArray(item) ? passedChecks(item) : problem(item));
 }
 
-starts("corosync-qdevice");
+/** Returns the daemon's own judgement as a finding. */
+function health() {
+    const [state, text, remedy] = device.Health;
+    const severity = state === "healthy" ? "ok" : device.Quorum === "quorate" ? "warning" : "error";
+    return { severity, text, remedy };
+}
+
+const problem = (/** @type {Finding} */ { severity, text, remedy }) =>
+    h("li", { className: severity }, text, ...remedy ? [fix(remedy)] : []);
+
+function passedChecks(/** @type {string[]} */ texts) {
+    const summary = `${texts.length} check${texts.length > 1 ? "s" : ""} passed`;
+    const list = h("ul", {}, ...texts.map(text => h("li", {}, text)));
+    return h("li", { className: "none" }, h("details", {}, h("summary", {}, summary), list));
+}
+
+onAction("start", () => $("start").hidden, () => daemon.start());
+onAction("run", () => [device?.InstanceId, $("run").hidden],
+         () => daemon.command(`${NAME}.Heuristics`, "RunHeuristics"));
 $("again").addEventListener("click", () => {
+    examination = null;
     refresh();
-    startExamination();
 });
-$("run").addEventListener("click", () => act(NAME, ROOT, `${NAME}.Heuristics`, "RunHeuristics", []));
 daemon.follow(refresh);

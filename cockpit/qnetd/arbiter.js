@@ -1,7 +1,10 @@
 // @ts-check
+import { dropObsoleteErrors, onAction } from "./actions.js";
+import { addEvent, showRefusals } from "./events.js";
+import { readHistory, showEntries } from "./history.js";
+import { Daemon, isAdministrator, report, values } from "./host.js";
 import {
-    $, Daemon, act, batched, cockpit, entry, fact, fix, h, queued, readHistory, redraw, report,
-    showEntries, showSentences, starts, values, withPort,
+    $, batched, cockpit, fact, fix, h, queued, redraw, showSentences, withPort,
 } from "./page.js";
 import { count, label, lost, read } from "./model.js";
 import { draw } from "./picture.js";
@@ -15,11 +18,11 @@ const MAX_PROBLEMS = 2;
 const NO_TLS = "no TLS";
 
 const daemon = new Daemon("corosync-qnetd", NAME, ROOT, onSignal);
-/** @type {any} properties of the manager: undefined until they are read, null without a daemon */
-let manager;
+/** @type {any} properties of the manager, or null if the daemon is not running or does not respond */
+let manager = null;
 /**
  * Report of the command `status`. It has no verdicts without administrative access.
- * @type {{sentences?: string[], clusters?: {name: string, sentence: string}[],
+ * @type {{listen?: string, sentences?: string[], clusters?: {name: string, sentence: string}[],
  *   lost_clusters?: {name: string, state: string}[],
  *   findings?: {code: string, text: string, remedy: string}[]}}
  */
@@ -55,18 +58,16 @@ let whatIf = null;
  */
 const chosen = () => cockpit.location.options.cluster;
 
-/** Returns the cluster to show. Wide windows have room for the worst one until the user chooses. */
-function selected() {
-    const name = chosen();
-    if (name !== undefined) return fleet.find(cluster => cluster.name === name);
-    return matchMedia("(max-width: 50rem)").matches ? undefined : fleet[0];
-}
+/** Returns the cluster to show. Only the address selects it, so it never changes under the user. */
+const selected = () => fleet.find(cluster => cluster.name === chosen());
+
+const isNarrow = () => matchMedia("(max-width: 50rem)").matches;
 
 /** A cluster that has just left is reported as lost a moment later. */
 let hasHadClusters = false;
 
 const update = batched(() => {
-    if (manager === undefined) return;
+    if (daemon.state === "unread") return;
     /** @type {Map<string, any[]>} */
     const members = new Map();
     for (const node of nodes.values()) members.set(node.Cluster, [...members.get(node.Cluster) ?? [], node]);
@@ -76,35 +77,43 @@ const update = batched(() => {
     const lostNames = manager?.LostClusters ?? [];
     fleet = [...connected, ...lostNames.filter(name => !members.has(name)).map(name => lost(name, status.lost_clusters))]
             .sort((a, b) => a.rank - b.rank || order.compare(a.name, b.name));
-    hasHadClusters ||= fleet.length > 0;
+    if (fleet.length && !hasHadClusters) {
+        hasHadClusters = true;
+        // A wide window has room for the worst cluster, so the page opens with it.
+        const [{ name }] = fleet;
+        if (chosen() === undefined && !isNarrow()) cockpit.location.replace([], { cluster: name });
+    }
     const size = `${count(fleet.length, "cluster")}, ${count(nodes.size, "node")}`;
-    $("server").textContent = manager
+    $("daemon").textContent = manager
         ? `${size} · listening on ${endpoint(manager.Listen)} · version ${manager.Version}`
-        : "corosync-qnetd is not running, or its D-Bus interface is disabled.";
+        : daemon.absence();
+    $("start").hidden = daemon.state !== "stopped" || !!status.listen;
     $("arbiter").hidden = false;
     $("fleet").hidden = $("live").hidden = !manager;
     showStatus();
+    showRefusals();
     showAlerts();
     showFleet();
     showCluster();
-    if (historyTitle() !== $("history-title").textContent) resetHistory();
+    showHistoryFrame();
+    if (toDisconnect && !isConnected(toDisconnect)) dialog.close();
+    dropObsoleteErrors();
 });
 
 /** Reads the manager. Signals keep the other objects current, unless some were missed. */
-const readDaemon = queued(() => daemon.read(async hasMissedSignals => {
-    const properties = await daemon.properties("Manager");
-    if (hasMissedSignals) {
-        // Unlike `await`, Cockpit's `then` runs before the signals that follow the reply.
-        await daemon.call("org.freedesktop.DBus.ObjectManager", "GetManagedObjects")
-                .then(([objects]) => replaceObjects(objects));
-    }
-    manager = properties;
+const readDaemon = queued(async () => {
+    manager = await daemon.read(async hasMissedSignals => {
+        const properties = await daemon.properties("Manager");
+        if (hasMissedSignals) {
+            // Unlike `await`, Cockpit's `then` runs before the signals that follow the reply.
+            await daemon.call("org.freedesktop.DBus.ObjectManager", "GetManagedObjects")
+                    .then(([objects]) => replaceObjects(objects));
+        }
+        return properties;
+    });
+    if (!manager) replaceObjects({});
     update();
-}, () => {
-    replaceObjects({});
-    manager = null;
-    update();
-}));
+});
 
 const readStatus = queued(async () => {
     status = await report(TOOL, "status");
@@ -115,13 +124,14 @@ function refresh() {
     readDaemon();
     readStatus();
     showHistory();
+    simulateAgain();
 }
 
 function showStatus() {
     const { sentences = [], findings = [] } = status;
     // Without clusters, the page has its own instructions.
     showSentences($("summary"), manager && !fleet.length ? [] : sentences);
-    const problems = findings.filter(({ code, remedy }) => remedy && code !== "no-permission");
+    const problems = findings.filter(({ remedy }) => remedy);
     redraw($("problems"), problems.slice(0, MAX_PROBLEMS),
            ({ text, remedy }) => h("li", {}, text, fix(remedy)));
 }
@@ -191,15 +201,33 @@ function showCluster() {
     redraw($("why"), [why], text => h("span", {}, text));
     const rows = cluster.nodes.map(node => [node.Cluster, node.NodeId, cluster.names[node.NodeId], node.Address, node.Protection, node.Heuristics]);
     redraw($("nodes"), rows, ([name, id, host, address, protection, heuristics]) => {
-        const button = h("button", { type: "button", title: "Close the connection. The node may reconnect." }, "Disconnect");
-        button.dataset.key = `disconnect ${id}`;
-        button.addEventListener("click", event => {
-            // The second click of a double click may hit the row that has moved up meanwhile.
-            if (event.detail < 2) act(NAME, ROOT, MANAGER, "DisconnectNode", [name, id]);
-        });
+        const button = h("button", { type: "button" }, "Disconnect…");
+        button.dataset.key = `disconnect ${id} of ${name}`;
+        button.addEventListener("click", () => confirmDisconnect({ cluster: name, id, address }, host));
         return h("tr", {}, h("td", {}, host ? `${host} (${id})` : String(id)), h("td", {}, endpoint(address)), h("td", { className: protection }, PROTECTION[protection]),
                  h("td", { className: heuristics }, HEURISTICS[heuristics]), h("td", {}, button));
     });
+}
+
+/** @typedef {{cluster: string, id: number, address: string}} Connection */
+
+const dialog = /** @type {HTMLDialogElement} */ ($("confirm"));
+/** @type {Connection|null} the subject of the open dialog */
+let toDisconnect = null;
+
+const isConnected = (/** @type {Connection} */ { cluster, id, address }) => [...nodes.values()]
+        .some(node => node.Cluster === cluster && node.NodeId === id && node.Address === address);
+
+/**
+ * Opens the dialog that asks whether to close a connection.
+ * @param {Connection} connection
+ * @param {string} [host] name of the node
+ */
+function confirmDisconnect(connection, host) {
+    const { cluster, id } = toDisconnect = connection;
+    const node = host ? `${host} (node ${id})` : `node ${id}`;
+    $("question").textContent = `Disconnect ${node} of cluster "${cluster}"?`;
+    dialog.showModal();
 }
 
 /** Shortens the address of an IPv4 client of an IPv6 socket. */
@@ -213,26 +241,32 @@ const PROTECTION = { plain: "no TLS", encrypted: "TLS, no certificate", verified
 /** @type {Record<string, string>} */
 const HEURISTICS = { undefined: "–", pass: "passed", fail: "failed" };
 
-/** Returns the name of the cluster whose history is wanted, or undefined for all clusters. */
-const historyOf = () => chosen() ?? selected()?.name;
+/** The cluster and the level of access to which the shown history belongs. */
+let historySubject = "";
 
-const historyTitle = () => `History of ${historyOf() ?? "this arbiter"}`;
+const currentSubject = () => JSON.stringify([chosen(), isAdministrator()]);
 
-/** Empties the history, because it is that of another cluster. */
-function resetHistory() {
-    $("history-title").textContent = historyTitle();
+/** Shows the title of the history, and empties a history that belongs to something else. */
+function showHistoryFrame() {
+    const name = chosen();
+    $("past").hidden = !isAdministrator() && !(manager && name !== undefined);
+    $("own").hidden = !isAdministrator() || name === undefined;
+    if (historySubject === currentSubject()) return;
+    historySubject = currentSubject();
+    const kind = isAdministrator() ? "History of" : "Latest decisions about";
+    $("history-title").textContent = `${kind} ${name ?? "this arbiter"}`;
     $("history").replaceChildren();
     $("cut").hidden = true;
     showHistory();
 }
 
-/** Shows the lasting history. A user who cannot read it sees the daemon's latest decisions. */
+/** Shows the lasting history. With limited access, shows the daemon's latest decisions instead. */
 const showHistory = queued(async () => {
-    if (manager === undefined) return;
-    const name = historyOf();
-    const past = await readHistory(TOOL, ...name === undefined ? [] : [name]);
-    if (!past.isReadable && manager && name !== undefined) past.entries.push(...await decisions(name));
-    if (name === historyOf()) showEntries(past, refresh);
+    const [name, subject] = [chosen(), currentSubject()];
+    const past = isAdministrator()
+        ? await readHistory(TOOL, ...name === undefined ? [] : [name])
+        : { entries: manager && name !== undefined ? await decisions(name) : [], hasOlder: false };
+    if (subject === historySubject) showEntries(past, refresh);
 });
 
 /** Returns the latest decisions with a new result, newest first. */
@@ -305,6 +339,11 @@ async function simulate(cluster, partitions, apart) {
     if (whatIf === asked) showCluster();
 }
 
+/** The prediction also depends on the heuristics and on which partition has the vote now. */
+const simulateAgain = queued(async () => {
+    if (whatIf) await simulate(whatIf.cluster, whatIf.partitions, whatIf.apart);
+});
+
 $("what-if").addEventListener("click", () => {
     const cluster = selected();
     if (whatIf || !cluster) {
@@ -312,32 +351,31 @@ $("what-if").addEventListener("click", () => {
         update();
         return;
     }
-    // Stay at this cluster, even if another one becomes the worst.
-    cockpit.location.go([], { cluster: cluster.name });
     const members = cluster.partitions.flatMap(partition => partition.members);
     simulate(cluster.name, cluster.partitions.map(partition => partition.members.map(member => member.id)),
              members.filter(member => !member.connected).map(member => member.id));
 });
-starts("corosync-qnetd");
+onAction("start", () => $("start").hidden, () => daemon.start());
+onAction("reload", () => [manager?.InstanceId, manager?.Certificates],
+         () => daemon.command(MANAGER, "ReloadCertificates"));
+onAction("disconnect", () => toDisconnect, async () => {
+    const connection = toDisconnect;
+    if (!connection) return;
+    await daemon.command(MANAGER, "DisconnectNode", connection.cluster, connection.id);
+    if (connection === toDisconnect) dialog.close();
+});
+$("cancel").addEventListener("click", () => dialog.close());
+dialog.addEventListener("close", () => {
+    // The event comes later, when the dialog may already be open again.
+    if (!dialog.open) toDisconnect = null;
+    dropObsoleteErrors();
+});
 $("filter").addEventListener("input", update);
 $("show-plain").addEventListener("click", () => {
     /** @type {HTMLInputElement} */ ($("filter")).value = NO_TLS;
     cockpit.location.go([]);
     update();
 });
-$("reload").addEventListener("click", () => act(NAME, ROOT, MANAGER, "ReloadCertificates", []));
-
-/** Adds the event of a signal to the live events. */
-function addEvent(/** @type {string} */ signal, /** @type {any[]} */ args) {
-    // PartitionChosen and NodeConnected tell the same in fewer lines.
-    if (["VoteChanged", "ClusterAppeared"].includes(signal)) return;
-    const { time, sentence = signal } = signal === "EventsMissed"
-        ? { time: Date.now() * 1000, sentence: `${count(args[0], "event")} missed` }
-        : values(args.at(-1));
-    $("events").querySelector(".none")?.remove();
-    $("events").prepend(entry({ at_ms: time / 1000, sentence }));
-    while ($("events").children.length > 50) $("events").lastElementChild?.remove();
-}
 
 /**
  * Stores the properties of an object.
@@ -371,6 +409,11 @@ function onSignal(path, type, signal, args) {
     refresh();
 }
 
-cockpit.addEventListener("locationchanged", update);
+cockpit.addEventListener("locationchanged", () => {
+    dialog.close();
+    // A narrow window shows the list or the cluster, and would keep its position in the other one.
+    if (isNarrow()) scrollTo(0, 0);
+    update();
+});
 addEventListener("resize", update);
 daemon.follow(refresh);

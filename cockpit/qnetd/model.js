@@ -37,28 +37,45 @@ export function read(cluster, nodes, tls) {
     for (const node of nodes) rings.set(String(node.Ring), [...rings.get(String(node.Ring)) ?? [], node]);
     // Nodes do not cast the vote of an arbiter that is not active yet.
     const hasVote = (/** @type {any} */ node) => node.Vote === "ack" && cluster.Reason !== "nobody";
+    // The nodes report a new ring one after the other. Each is drawn in the newest ring that has
+    // it, and a ring that has lost a node to a newer one no longer exists.
+    const newestFirst = [...rings.values()].sort(([a], [b]) => b.Ring[1] - a.Ring[1]);
+    /** @type {Set<number>} */
+    const seen = new Set();
     /** @type {Partition[]} */
-    const partitions = [...rings.values()].map(ring => ({
-        members: members(ring.flatMap(node => [node.NodeId, ...node.Membership])),
-        fate: ring.some(hasVote) ? "vote"
-            : ring.some(node => node.Vote === "nack") ? "refused" : "waiting",
-        quorate: ring.some(node => node.Quorate),
-    }));
-    const seen = new Set(partitions.flatMap(partition => partition.members.map(member => member.id)));
+    const partitions = [];
+    for (const ring of newestFirst) {
+        const ids = ring.flatMap(node => [node.NodeId, ...node.Membership]);
+        const rest = ids.filter(id => !seen.has(id));
+        for (const id of rest) seen.add(id);
+        if (rest.length === ids.length && ring.some(hasReported)) {
+            const fate = ring.some(hasVote) ? "vote"
+                : ring.some(node => node.Vote === "nack") ? "refused" : "waiting";
+            partitions.push({ members: members(ids), fate, quorate: ring.some(node => node.Quorate) });
+        } else if (rest.length) {
+            partitions.push({ members: members(rest), fate: "waiting" });
+        }
+    }
+    const isSplit = partitions.length > 1;
     const silent = members([...configured].filter(id => !seen.has(id)));
     if (silent.length) partitions.push({ members: silent, fate: "silent" });
     partitions.sort((a, b) => a.members[0].id - b.members[0].id);
 
     const missing = [...configured].filter(id => !connected.has(id)).length;
     const plain = tls && nodes.some(node => node.Protection === "plain");
-    const [rank, state] = !nodes.some(node => node.Quorate) ? [0, "no quorum"]
-        : !partitions.some(partition => partition.fate === "vote") ? [1, "no vote"]
-        : rings.size > 1 ? [2, "split"]
+    const split = isSplit ? "split, " : "";
+    const [rank, state] = !nodes.some(hasReported) ? [3, "connecting"]
+        : !nodes.some(node => node.Quorate) ? [0, `${split}no quorum`]
+        : !partitions.some(partition => partition.fate === "vote") ? [1, `${split}no vote`]
+        : isSplit ? [2, "split"]
         : missing ? [3, `${configured.size - missing} of ${configured.size} connected`]
         : [plain ? 4 : 5, count(configured.size, "node")];
     const { Name: name, Explanation: why = "" } = cluster;
     return { name, partitions, why, rank, state, plain, nodes, names };
 }
+
+/** A node that has just connected has not reported its membership and its quorum yet. */
+const hasReported = (/** @type {any} */ node) => node.Membership.length > 0;
 
 /**
  * Returns a cluster that has no connected node, and therefore no object.

@@ -29,6 +29,8 @@ impl Browser {
             --remote-debugging-pipe about:blank 3<&0 4>&1 </dev/null >/dev/null 2>&1";
         let mut command = Command::new("sh");
         command.args(["-c", script]).env("HOME", "/run");
+        // Chromium would exit when a test stops the system bus.
+        command.env("DBUS_SYSTEM_BUS_ADDRESS", "disabled:");
         command.stdin(Stdio::piped()).stdout(Stdio::piped());
         let mut process = Process::start(&mut command).unwrap();
         let mut browser = Self {
@@ -121,6 +123,14 @@ impl Browser {
         self.until(&shows(selector, text))
     }
 
+    /// Waits until the visible text of the page does not contain `text`.
+    pub(crate) fn until_absent(&mut self, text: &str) {
+        self.until(&format!(
+            "!document.body.innerText.includes({})",
+            json!(text)
+        ));
+    }
+
     /// Returns the position of the centre of an element.
     pub(crate) fn centre(&mut self, selector: &str) -> [f64; 2] {
         let script = format!(
@@ -172,6 +182,7 @@ impl Browser {
         let (code, text) = match key {
             "Tab" => (9, ""),
             "Enter" => (13, "\r"),
+            "Escape" => (27, ""),
             "ArrowUp" => (38, ""),
             "ArrowRight" => (39, ""),
             _ => panic!("unknown key {key}"),

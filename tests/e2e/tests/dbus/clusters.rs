@@ -1,6 +1,8 @@
 //! Simulated clusters: connections to the arbiter that behave like nodes, without corosync.
 
-use libqdevice::base::{Millis, NodeId, NodeList, NodeName, Quorate, RingId, TlsSupport};
+use libqdevice::base::{
+    Heuristics, Millis, NodeId, NodeList, NodeName, Quorate, RingId, TlsSupport,
+};
 use libqdevice::wire::{Init, Message, NodeListKind, NodeListReport, Plain, PreInit};
 use qdevice_pki::tls::{Connector, Transport};
 use qdevice_system::framed::{Framed, LinkError, Reading};
@@ -29,6 +31,10 @@ struct Layout {
     partitions: Vec<Vec<u32>>,
     /// Start of the name of each node, which ends with its id.
     prefix: &'static str,
+    /// Nodes that do not report their partition.
+    late: Vec<u32>,
+    /// Nodes whose heuristics fail.
+    failing: Vec<u32>,
 }
 
 impl Clusters {
@@ -54,6 +60,8 @@ impl Clusters {
             seq: 4,
             partitions,
             prefix: self.prefix,
+            late: Vec::new(),
+            failing: Vec::new(),
         });
         self.layouts.insert(name.to_owned(), sender);
         for id in 1..=nodes {
@@ -81,6 +89,16 @@ impl Clusters {
             layout.seq += 4;
             layout.partitions = partitions.iter().map(|nodes| nodes.to_vec()).collect();
         });
+    }
+
+    /// Sets the nodes that do not report their partition, neither a new one nor on a new connection.
+    pub(crate) fn delay(&self, name: &str, nodes: &[u32]) {
+        self.layouts[name].send_modify(|layout| layout.late = nodes.to_vec());
+    }
+
+    /// Sets the nodes whose heuristics fail.
+    pub(crate) fn fail_heuristics(&self, name: &str, nodes: &[u32]) {
+        self.layouts[name].send_modify(|layout| layout.failing = nodes.to_vec());
     }
 }
 
@@ -138,6 +156,9 @@ async fn serve(
                 }
                 queue.push(init.clone());
             }
+            Some(Message::InitReply(reply)) if reply.error != Some(0) => {
+                return Ok(());
+            }
             Some(Message::InitReply(_)) => {
                 let config = NodeListReport::new(3, NodeListKind::InitialConfig, all());
                 queue.push(Message::NodeList(config));
@@ -153,9 +174,15 @@ async fn serve(
                 let Some(own) = own else {
                     return Ok(());
                 };
+                if current.late.contains(&id) {
+                    continue;
+                }
                 let is_quorate = own.len() * 2 >= nodes as usize && own.contains(&1);
                 let ring = RingId::new(own[0], seq);
-                let membership = NodeListReport::membership(4, ring, NodeList::of_ids(own));
+                let mut membership = NodeListReport::membership(4, ring, NodeList::of_ids(own));
+                if current.failing.contains(&id) {
+                    membership.heuristics = Heuristics::Fail;
+                }
                 let quorum = NodeListReport {
                     quorate: Some(if is_quorate {
                         Quorate::Yes

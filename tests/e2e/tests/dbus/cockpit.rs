@@ -1,12 +1,9 @@
 //! Tests the layout and the controls of the Cockpit pages in a browser.
 
 use crate::browser::shows;
-use crate::bus::{start_bus, wait_for};
 use crate::cockpit_host::{arbiter_with, gain_access, is_inside, open, start_nodes, url};
-use crate::testbed;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::json;
-use std::path::Path;
 
 #[test]
 fn split_appears_within_a_second() {
@@ -22,9 +19,10 @@ fn split_appears_within_a_second() {
     let all_are_fine =
         "document.querySelectorAll('#clusters a:not(.rank0, .rank1)').length === 302";
     browser.until(all_are_fine);
-    let worst = "document.getElementById('name').textContent";
-    assert_eq!(browser.run(worst), json!(markup));
+    browser.until_shown("#clusters", markup);
     assert_eq!(browser.run("document.images.length"), json!(0));
+    browser.click("#clusters [data-key=prod]", 1);
+    let worst = "document.querySelector('#clusters b').textContent";
 
     browser.run("window.isSamePage = true");
     let mut times = Vec::new();
@@ -41,24 +39,20 @@ fn split_appears_within_a_second() {
     assert!(times.iter().any(|time| *time < 1000), "{times:?} ms");
 
     testbed.kill_arbiter().unwrap();
-    browser.until("document.getElementById('server').textContent.includes('not running')");
+    browser.until("document.getElementById('daemon').textContent.includes('not running')");
     testbed.start_arbiter().unwrap();
     browser.until(all_are_fine);
     assert_eq!(browser.run("window.isSamePage"), json!(true));
 }
 
 #[test]
-fn limited_access_can_only_simulate() {
-    if !is_inside("cockpit::limited_access_can_only_simulate") {
+fn limited_access_can_simulate() {
+    if !is_inside("cockpit::limited_access_can_simulate") {
         return;
     }
-    let (_bus, testbed, _clusters) = arbiter_with(&[("prod", 4)]);
+    let (_bus, _testbed, _clusters) = arbiter_with(&[("prod", 4)]);
     let (mut browser, _cockpit) = open("qnetd", "");
     browser.until(&why("The partition of db1, db2, db3 and db4 wins"));
-    browser.run("document.querySelector('#nodes button').click()");
-    browser.until("document.getElementById('error').textContent.includes('administrative access')");
-    assert!(!testbed.logs().contains("An administrator requested"));
-
     browser.run("document.getElementById('what-if').focus()");
     browser.press("Enter");
     browser.until(&why("db1, db2, db3 and db4 would have the vote"));
@@ -102,31 +96,43 @@ fn node_can_be_dragged_past_either_end() {
 }
 
 #[test]
-fn double_click_disconnects_one_node() {
-    if !is_inside("cockpit::double_click_disconnects_one_node") {
+fn phone_opens_cluster_at_its_top() {
+    if !is_inside("cockpit::phone_opens_cluster_at_its_top") {
         return;
     }
-    let (_bus, testbed, clusters) = arbiter_with(&[("prod", 4)]);
+    let names: Vec<String> = (0..30).map(|number| format!("c{number:02}")).collect();
+    let clusters: Vec<(&str, u32)> = names.iter().map(|name| (name.as_str(), 8)).collect();
+    let (_bus, _testbed, _clusters) = arbiter_with(&clusters);
+    let (mut browser, _cockpit) = open("qnetd", "?cluster=c00");
+    browser.resize(390, 760);
+    browser.until_shown("#name", "c00");
+    browser.click("#back", 1);
+    browser.until_shown("#clusters", "c29");
+    browser.until("scrollTo(0, document.body.scrollHeight), scrollY > 500");
+    browser.click("#clusters [data-key=c29]", 1);
+    browser.until_shown("#name", "c29");
+    assert_eq!(browser.run("scrollY"), json!(0));
+
+    let swipe = "getComputedStyle(document.querySelector('#picture svg')).touchAction";
+    assert_eq!(browser.run(swipe), json!("auto"));
+    browser.click("#what-if", 1);
+    browser.until(&format!("{swipe} === 'none'"));
+}
+
+#[test]
+fn wide_window_can_show_arbiters_history() {
+    if !is_inside("cockpit::wide_window_can_show_arbiters_history") {
+        return;
+    }
+    let (_bus, _testbed, _clusters) = arbiter_with(&[("prod", 2)]);
     let (mut browser, _cockpit) = open("qnetd", "");
     let _root = gain_access(&mut browser);
-    let requests = || testbed.logs().matches("An administrator requested").count();
-    browser.until("document.querySelectorAll('#nodes button').length === 4");
-    browser.click("#nodes button", 1);
-    wait_for("the first request", || requests() == 1);
-    // The next row moves under the pointer while the node is away.
-    clusters.split("prod", &[&[2, 3, 4]]);
-    browser.until_shown("#nodes tr", "db2");
-    browser.click("#nodes button", 2);
-
-    // Once a later click has had its effect, the earlier one has had enough time.
-    browser.click("[data-key='disconnect 4']", 1);
-    browser.until_shown("#events", "db4 of cluster prod at");
-    let events = browser.run("document.getElementById('events').textContent");
-    assert!(
-        !events.to_string().contains("db2 of cluster prod at"),
-        "{events}"
-    );
-    assert_eq!(requests(), 2);
+    browser.until_shown("#history-title", "History of prod");
+    browser.until_shown("#own", "History of this arbiter");
+    browser.click("#own", 1);
+    browser.until_shown("#history-title", "History of this arbiter");
+    browser.until_shown("#history", "This daemon has started");
+    browser.until_shown("#clusters", "prod");
 }
 
 #[test]
@@ -209,8 +215,8 @@ fn slow_daemon_is_not_called_stopped() {
     ];
     for (page, _) in &pages {
         browser.window = page.clone();
-        browser.until_shown("#stale", "This page is out of date");
-        assert_eq!(browser.run(&shows("header", "Connecting…")), json!(true));
+        browser.until_shown("#stale", "This page cannot read the state");
+        browser.until_shown("header", "is unknown");
         assert_eq!(browser.run(&shows("#start", "Start")), json!(false));
     }
     signal_daemons(Signal::CONT);
@@ -222,40 +228,6 @@ fn slow_daemon_is_not_called_stopped() {
     drop(cockpit);
     for (page, _) in pages {
         browser.window = page;
-        browser.until_shown("#stale", "This page is out of date");
+        browser.until_shown("#stale", "This page cannot read the state");
     }
-}
-
-#[test]
-fn pages_start_services_and_first_cluster() {
-    if !is_inside("cockpit::pages_start_services_and_first_cluster") {
-        return;
-    }
-    let _bus = start_bus();
-    let systemctl = "#!/bin/sh\necho \"Not allowed: $*\" >&2\nexit 1\n";
-    test_support::script::install(Path::new("/run/systemctl"), 0o755, systemctl);
-    let button = "document.getElementById('start')";
-    let has_failed = |service: &str| {
-        format!(
-            "document.getElementById('error').textContent.startsWith('Not allowed: start {service}')"
-        )
-    };
-    {
-        let (mut browser, _cockpit) = open("qdevice", "");
-        browser.until(&format!("!{button}.hidden"));
-        browser.run(&format!("{button}.click()"));
-        browser.until(&has_failed("corosync-qdevice"));
-    }
-    let (mut browser, _cockpit) = open("qnetd", "");
-    let moved = json!({"findings": [{"code": "no-database", "text": "It has moved", "remedy": "leave it off"}]});
-    let tool = format!("#!/bin/sh\necho '{moved}'\nexit 3\n");
-    test_support::script::install(Path::new("/run/corosync-qnetd-tool"), 0o755, &tool);
-    browser.until("document.getElementById('problems').innerText.endsWith('Fix: leave it off')");
-    browser.until(&format!("!{button}.hidden"));
-    browser.run(&format!("{button}.click()"));
-    browser.until(&has_failed("corosync-qnetd"));
-    let mut testbed = testbed();
-    testbed.start_arbiter().unwrap();
-    browser.until("document.getElementById('first').innerText.includes('tool token CLUSTER')");
-    browser.until(&format!("{button}.hidden"));
 }

@@ -174,6 +174,11 @@ pub(crate) fn start_nodes(testbed: &mut Testbed) {
         testbed.address().port(),
     );
     fs::write("/etc/corosync/corosync.conf", conf).unwrap();
+    run_nodes(testbed);
+}
+
+/// Starts the two daemons of [`start_nodes`], and waits until they have the vote.
+pub(crate) fn run_nodes(testbed: &mut Testbed) {
     set_members(&[1, 2], 1);
     for id in [1, 2] {
         testbed.start_node(id, &[1, 2], &[]).unwrap();
@@ -204,6 +209,14 @@ pub(crate) fn set_members(members: &[u32], cast: usize) {
     let mut file = tempfile::NamedTempFile::new_in("/run").unwrap();
     write!(file, "{view}").unwrap();
     file.persist(QUORUM).unwrap();
+}
+
+/// Stops the corosync of node 1 from replying to its daemon and to the tool.
+pub(crate) fn hang_corosync(testbed: &mut Testbed) {
+    fs::remove_file(QUORUM).unwrap();
+    testbed.send_event(1, "freeze").unwrap();
+    // The daemon waits for the reply to its next poll.
+    testbed.send_event(1, "ring 1/16 sees 1").unwrap();
 }
 
 /// Runs `corosync-TOOL` as root and returns its output.

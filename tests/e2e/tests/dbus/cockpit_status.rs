@@ -3,10 +3,11 @@
 use crate::browser::{Browser, shows};
 use crate::bus::{property, wait_for};
 use crate::cockpit_host::{
-    arbiter_with, gain_access, is_inside, open, output_of, set_members, start_nodes, url,
+    arbiter_with, gain_access, hang_corosync, is_inside, open, output_of, run_nodes, set_members,
+    start_nodes, url,
 };
 use crate::{QNETD, ROOT};
-use e2e::stage::{TOGETHER, Testbed};
+use e2e::stage::{Signal, TOGETHER, Testbed};
 use libqdevice::base::RingId;
 use qdevice_health::events::{Event, EventKind, Source};
 use qdevice_system::history::HistoryFile;
@@ -40,13 +41,6 @@ fn has_texts(selector: &str, texts: &[impl Clone + Into<Value>]) -> String {
     )
 }
 
-/// Returns the lines of the verdict, with which the text of `status` starts.
-fn verdict(tool: &str) -> Vec<String> {
-    let status = output_of(tool, &["status"]);
-    let lines = status.lines().take_while(|line| !line.is_empty());
-    lines.map(str::to_owned).collect()
-}
-
 /// Returns the text of a finding on a page.
 fn problem(finding: &Value) -> String {
     format!(
@@ -56,12 +50,28 @@ fn problem(finding: &Value) -> String {
     )
 }
 
-/// Waits until the arbiter's page shows its only cluster in this state, and agrees with the tool.
+/// Returns a script that tests what a page says about the user's access and about its daemon.
+fn frame(access: Access, is_running: bool) -> String {
+    let is_limited = access == Access::Limited;
+    format!(
+        "{} === {is_limited} && {} === {} && !/as root|Only root|permission/i.test({})",
+        shows("#limited", "With limited access"),
+        shows("#daemon", "version"),
+        is_running,
+        "document.body.innerText"
+    )
+}
+
+/// Waits until the arbiter's page contains `state`, and agrees with the tool.
 fn compare_arbiter(browser: &mut Browser, access: Access, state: &str) {
-    browser.until_shown("#clusters .state", state);
+    browser.until_shown("body", state);
     browser.until_current(|| {
         let status = json_of("qnetd-tool", &["status"]);
-        let mut tests = Vec::new();
+        let is_running = !status["listen"].is_null();
+        let mut tests = vec![
+            frame(access, is_running),
+            format!("start.hidden === {is_running} && stale.hidden"),
+        ];
         if let [cluster] = list(&status["clusters"]) {
             let explanation = json!(output_of("qnetd-tool", &["explain"]));
             tests.extend([
@@ -84,13 +94,14 @@ fn compare_arbiter(browser: &mut Browser, access: Access, state: &str) {
             let lost = list(&status["lost_clusters"]).iter();
             let names: Vec<&str> = lost.map(|cluster| text(&cluster["name"])).collect();
             tests.push(has_texts("#clusters b", &names));
+            tests.push(has_texts("#picture svg, #nodes tr", &[""; 0]));
         }
         if access == Access::Administrative {
             let problems: Vec<String> = list(&status["findings"]).iter().map(problem).collect();
             let clusters = list(&status["clusters"]).iter();
             let sentences: Vec<&str> = clusters.map(|one| text(&one["sentence"])).collect();
             tests.push(has_texts("#verdict p", &sentences));
-            tests.push(has_texts("#summary p", &verdict("qnetd-tool")));
+            tests.push(has_texts("#summary p", list(&status["sentences"])));
             tests.push(has_texts(
                 "#problems li",
                 &problems[..problems.len().min(2)],
@@ -102,22 +113,38 @@ fn compare_arbiter(browser: &mut Browser, access: Access, state: &str) {
 
 /// Waits until the node's page contains `fact`, and agrees with the tool.
 fn compare_node(browser: &mut Browser, access: Access, fact: &str) {
-    browser.until_shown("#state", fact);
+    browser.until_shown("body", fact);
     browser.until_current(|| {
         let status = json_of("qdevice-tool", &["status"]);
-        let quorum = if status["quorate"] == true {
-            "Quorate"
-        } else {
-            "No quorum"
-        };
-        let mut tests = vec![has_texts("#quorum", &[quorum])];
         let arbiters = list(&status["arbiters"]);
+        let is_running = !arbiters.is_empty();
+        // With limited access, only the daemon can tell.
+        let is_known = is_running || access == Access::Administrative;
+        let quorum = match status["quorate"].as_bool() {
+            Some(true) if is_known => "Quorate",
+            Some(false) if is_known => "No quorum",
+            Some(_) | None => "Quorum unknown",
+        };
+        let mut tests = vec![frame(access, is_running), has_texts("#quorum", &[quorum])];
+        if status["verdict"]["survives"] != true {
+            tests.push("quorum.className !== 'good'".to_owned());
+        }
         if access == Access::Limited {
-            let is_connected = arbiters[0]["state"] == "connected";
-            tests.push(format!(
-                "{} === {is_connected}",
-                shows("#facts", ", connected")
-            ));
+            let state = |one: &Value| {
+                let not = if one["state"] == "connected" {
+                    ""
+                } else {
+                    "not "
+                };
+                format!("{}:{}, {not}connected", text(&one["host"]), one["port"])
+            };
+            let states: Vec<String> = arbiters.iter().map(state).collect();
+            tests.push(has_texts("#facts div:nth-last-child(n + 3) dd", &states));
+            if is_running {
+                let cause = &json_of("qdevice-tool", &["-s"])["health"]["text"];
+                let only = "[...findings.children].map(it => it.firstChild.textContent).join()";
+                tests.push(format!("{only} === {cause}"));
+            }
             return tests.join(" && ");
         }
         let state = |node: &Value| {
@@ -136,7 +163,7 @@ fn compare_node(browser: &mut Browser, access: Access, fact: &str) {
             found.map(problem).collect::<Vec<_>>()
         };
         tests.extend([
-            has_texts("#verdict p", &verdict("qdevice-tool")),
+            has_texts("#verdict p", list(&status["sentences"])),
             has_texts("#members td:nth-child(2)", &members),
             has_texts("#arbiters td:last-child", &votes),
             has_texts("#findings > .error", &of_severity("error")),
@@ -183,7 +210,8 @@ fn stop_node(testbed: &mut Testbed, id: u32) {
     testbed.end_of(id).unwrap();
 }
 
-/// Takes both pages through a split, a heal, the loss of the cluster and the end of the arbiter.
+/// Takes both pages through a split, a dead and returning arbiter, a hung corosync and stopped
+/// daemons.
 fn follow_cluster(access: Access) {
     let is_limited = access == Access::Limited;
     let (_bus, mut testbed, _clusters) = arbiter_with(&[]);
@@ -220,15 +248,35 @@ fn follow_cluster(access: Access) {
     set_members(&[1, 2], 1);
     compare("2 nodes", "3 of 3 votes", "This node has the vote of 127.");
 
+    testbed.kill_arbiter().unwrap();
+    let healed = RingId::new(1, 12);
+    testbed.until_cast(&[1, 2], healed, false).unwrap();
+    set_members(&[1, 2], 0);
+    compare("not running", "2 of 3 votes", "is not connected to 127.");
+    testbed.start_arbiter().unwrap();
+    testbed.until_cast(&[1, 2], healed, true).unwrap();
+    set_members(&[1, 2], 1);
+    compare("2 nodes", "3 of 3 votes", "This node has the vote of 127.");
+
+    // Only the daemon of node 1 may have the name on the bus.
+    stop_node(&mut testbed, 2);
+    hang_corosync(&mut testbed);
+    compare("loopback", "It is unknown whether", "cannot read the state");
+    testbed.signal(1, Signal::KILL).unwrap();
+    testbed.end_of(1).unwrap();
+    run_nodes(&mut testbed);
+    compare("2 nodes", "3 of 3 votes", "This node has the vote of 127.");
+    browser.until_absent("cannot read the state");
+    wait_until_known("loopback");
+
     stop_node(&mut testbed, 2);
     stop_node(&mut testbed, 1);
     set_members(&[1, 2], 0);
-    browser.until_shown("#daemon", "not running");
+    compare_node(&mut browser, access, "not running");
+    browser.until_shown("#start", "Start");
     if is_limited {
-        browser.until("document.getElementById('state').hidden");
-        browser.until_shown("#history .gap", "Only root");
+        browser.until_absent("History");
     } else {
-        compare_node(&mut browser, access, "2 of 3 votes");
         compare_history(&mut browser, "qdevice-tool", &[]);
     }
     browser.window = arbiter_page;
@@ -244,13 +292,12 @@ fn follow_cluster(access: Access) {
         "The last node of cluster loopback has disconnected",
     );
     if is_limited {
-        browser.until_shown("#history .gap", "Only root");
-        browser.until_shown("#history", "partition 1 gets the vote");
+        browser.until_shown("#history", "gets the vote");
         return;
     }
     compare_history(&mut browser, "qnetd-tool", &["loopback"]);
     testbed.ask_arbiter("shutdown").unwrap();
-    browser.until_shown("#server", "not running");
+    browser.until_shown("#daemon", "not running");
     browser.until_shown("#history li", "the arbiter was stopped cleanly");
     browser.run("window.isOld = true; location.hash = '#/'; location.reload()");
     browser.until("!window.isOld");
@@ -303,12 +350,10 @@ fn access_adds_missing_facts() {
     let (_bus, mut testbed, _clusters) = arbiter_with(&[]);
     start_nodes(&mut testbed);
     let (mut browser, _cockpit) = open("qnetd", "");
-    browser.until_shown("#history .gap", "Only root");
     browser.until_shown("#history", "partition node1, node2 gets the vote");
     let arbiter_page = browser.window.clone();
     browser.open_window(&url("qdevice", ""));
-    browser.until_shown("#history .gap", "Only root");
-    browser.until_shown("#findings", "as root");
+    compare_node(&mut browser, Access::Limited, "This node has the vote");
 
     let _root = gain_access(&mut browser);
     compare_node(&mut browser, Access::Administrative, "3 of 3 votes");
@@ -327,7 +372,7 @@ fn node_page_follows_two_failures() {
     let (_bus, mut testbed, _clusters) = arbiter_with(&[]);
     start_nodes(&mut testbed);
     let (mut browser, _cockpit) = open("qdevice", "");
-    browser.until_shown("#why", "This node has the vote of 127.");
+    browser.until_shown("#findings", "This node has the vote of 127.");
     testbed.kill_arbiter().unwrap();
     testbed.until_cast(&[1, 2], TOGETHER, false).unwrap();
     set_members(&[1, 2], 0);
@@ -336,9 +381,10 @@ fn node_page_follows_two_failures() {
         Access::Limited,
         "This node is not connected to 127.",
     );
-    browser.until_shown("#cure", "Fix: start corosync-qnetd");
+    browser.until_shown("#findings", "Fix: start corosync-qnetd");
     let _root = gain_access(&mut browser);
     compare_node(&mut browser, Access::Administrative, "2 of 3 votes");
+    browser.until_shown("#verdict.risk p + p", "does NOT survive");
 
     stop_node(&mut testbed, 2);
     testbed.send_event(1, "ring 1/8 sees 1").unwrap();

@@ -8,6 +8,8 @@ mod browser;
 mod bus;
 mod clusters;
 mod cockpit;
+mod cockpit_actions;
+mod cockpit_changes;
 mod cockpit_host;
 mod cockpit_status;
 mod flood;
