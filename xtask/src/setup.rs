@@ -144,6 +144,7 @@ pub(crate) const DEB_TRIALS: &[Need] = &[
     program("curl", "curl"),
     program("readelf", "binutils"),
     program("rsync", "rsync"),
+    program("chromedriver", "chromium-driver"),
 ];
 
 /// Packages needed to build and test the rpm packages.
