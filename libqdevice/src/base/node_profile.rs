@@ -33,29 +33,46 @@ impl NodeProfile {
     }
 }
 
-/// IP addresses of the links of all configured nodes of a cluster, as corosync has resolved them.
+/// The links of all configured nodes of a cluster: their IP addresses as corosync has resolved
+/// them, and any host names that corosync.conf has for them. With host names, a node of 4.0.0-rc.11
+/// lists no IP addresses but its own.
 ///
-/// The list is one sorted text with spaces between the addresses, so it is cheap to clone.
+/// The list is one sorted text with spaces between the entries, so it is cheap to clone.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
 #[serde(from = "String")]
 pub struct RingAddresses(Arc<str>);
 
 impl RingAddresses {
-    /// Creates a list, which is cut to a fixed size because a client may send anything.
-    ///
-    /// The list is empty if it would have a loopback address. A node then resolves its own name
-    /// differently from its peers, so its list says nothing about its cluster.
     pub fn new(addresses: impl IntoIterator<Item = IpAddr>) -> Self {
-        let mut sorted = BTreeSet::new();
-        for address in addresses {
-            let address = address.to_canonical();
-            if address.is_loopback() || address.is_unspecified() {
-                return Self::default();
-            }
-            sorted.insert(address.to_string());
-        }
-        let kept: Vec<String> = sorted.into_iter().take(MAX_ADDRESSES).collect();
-        Self(kept.join(" ").into())
+        Self::of(addresses, [])
+    }
+
+    /// Adds those of the `configured` ring addresses that are host names.
+    #[must_use]
+    pub fn with_names<'a>(&self, configured: impl IntoIterator<Item = &'a str>) -> Self {
+        Self::of(self.ips(), configured)
+    }
+
+    /// Creates a list, which is cut to a fixed size because a client may send anything. It omits
+    /// loopback addresses, because every machine has those.
+    fn of<'a>(
+        addresses: impl IntoIterator<Item = IpAddr>,
+        words: impl IntoIterator<Item = &'a str>,
+    ) -> Self {
+        let addresses: BTreeSet<String> = addresses
+            .into_iter()
+            .map(|address| address.to_canonical())
+            .filter(|address| !address.is_loopback() && !address.is_unspecified())
+            .map(|address| address.to_string())
+            .collect();
+        let names: BTreeSet<String> = words
+            .into_iter()
+            .map(|word| word.trim_end_matches('.'))
+            .filter(|word| is_name(word))
+            .map(|name| NodeName::new(name.as_bytes()).as_str().to_ascii_lowercase())
+            .collect();
+        let all = addresses.into_iter().chain(names);
+        Self(all.take(MAX_ADDRESSES).collect::<Vec<_>>().join(" ").into())
     }
 
     pub fn as_str(&self) -> &str {
@@ -66,30 +83,55 @@ impl RingAddresses {
         self.0.is_empty()
     }
 
-    pub fn iter(&self) -> impl Iterator<Item = &str> {
-        self.0.split_whitespace()
+    pub fn ips(&self) -> impl Iterator<Item = IpAddr> {
+        let words = self.0.split_whitespace();
+        words.filter_map(|word| word.parse().ok())
+    }
+
+    fn names(&self) -> impl Iterator<Item = &str> {
+        self.0.split_whitespace().filter(|word| is_name(word))
     }
 
     pub fn contains(&self, address: IpAddr) -> bool {
-        self.iter().any(|own| own.parse() == Ok(address))
+        self.ips().any(|own| own == address)
     }
 
-    /// Whether both lists have addresses, but none in common.
+    /// Whether the list has the IP addresses of all nodes, which takes one for each name.
+    pub fn is_resolved(&self) -> bool {
+        !self.is_empty() && self.ips().count() >= self.names().count()
+    }
+
+    /// Whether a host name is in both lists. A short name also matches a full one.
+    pub fn shares_name(&self, other: &Self) -> bool {
+        let has_host = |full: &str, host| full.split('.').next() == Some(host);
+        self.names().any(|own| {
+            let mut others = other.names();
+            others.any(|name| own == name || has_host(own, name) || has_host(name, own))
+        })
+    }
+
+    /// Whether the lists show two different clusters. A clone often has the same host names, so
+    /// names only count if the IP addresses are too few to tell.
     pub fn are_all_different(&self, other: &Self) -> bool {
-        let own: BTreeSet<&str> = self.iter().collect();
-        !self.is_empty() && !other.is_empty() && !other.iter().any(|one| own.contains(one))
+        let own: BTreeSet<IpAddr> = self.ips().collect();
+        if other.ips().any(|address| own.contains(&address)) {
+            return false;
+        }
+        let have_ips = !own.is_empty() && other.ips().next().is_some();
+        let have_names = self.names().next().is_some() && other.names().next().is_some();
+        have_ips && (self.is_resolved() || other.is_resolved())
+            || have_names && !self.shares_name(other)
     }
 }
 
+fn is_name(word: &str) -> bool {
+    !word.is_empty() && word.parse::<IpAddr>().is_err()
+}
+
 impl From<String> for RingAddresses {
-    /// Returns an empty list if the text has a host name, as lists of 4.0.0-rc.11 can. Such a list
-    /// lacks the addresses of some nodes, so it cannot show that a client is a copy.
     fn from(text: String) -> Self {
         let words = text.split_whitespace().take(MAX_ADDRESSES);
-        match words.map(str::parse).collect::<Result<Vec<IpAddr>, _>>() {
-            Ok(addresses) => Self::new(addresses),
-            Err(_) => Self::default(),
-        }
+        Self::of(words.clone().filter_map(|word| word.parse().ok()), words)
     }
 }
 
@@ -122,21 +164,44 @@ mod tests {
     }
 
     #[test]
-    fn list_with_host_name_is_unknown() {
-        assert!(list("192.0.2.1 db1 db2").is_empty());
+    fn names_count_only_without_all_addresses() {
+        let (resolved, partial) = ("192.0.2.1 192.0.2.2 db1 db2", "192.0.2.1 db1 db2");
+        for (one, other, differ) in [
+            (resolved, "10.0.0.1 10.0.0.2 db1 db2", true),
+            (resolved, "10.0.0.1 db1 db2", true),
+            (resolved, "192.0.2.2 other1 other2", false),
+            (resolved, "db1 db2", false),
+            (resolved, "other1 other2", true),
+            ("192.0.2.1 192.0.2.2", "db1 db2", false),
+            (partial, "192.0.2.2 db1 db2", false),
+            (partial, "192.0.2.2 DB1.example. db2.example", false),
+            (partial, "192.0.2.2 other1 other2", true),
+            ("192.0.2.1 a.prod b.prod", "10.0.0.1 a.test b.test", true),
+        ] {
+            for (one, other) in [(one, other), (other, one)] {
+                let result = list(one).are_all_different(&list(other));
+                assert_eq!(result, differ, "{one} | {other}");
+            }
+        }
     }
 
     #[test]
-    fn list_with_loopback_address_is_unknown() {
+    fn omits_loopback_addresses() {
         for own in ["127.0.0.1", "127.0.1.1", "::1", "0.0.0.0"] {
-            assert!(list(&format!("{own} 192.0.2.2")).is_empty());
+            assert_eq!(list(&format!("{own} 192.0.2.2")).as_str(), "192.0.2.2");
         }
+    }
+
+    #[test]
+    fn adds_only_names_of_configuration() {
+        let addresses = list("192.0.2.1 192.0.2.2").with_names(["DB1.", "10.0.0.2"]);
+        assert_eq!(addresses.as_str(), "192.0.2.1 192.0.2.2 db1");
     }
 
     #[test]
     fn limits_size() {
         let addresses = RingAddresses::new((0..=255).map(|n| [192, 0, 2, n].into()));
-        assert_eq!(addresses.iter().count(), 64);
+        assert_eq!(addresses.ips().count(), 64);
         assert_eq!(list(addresses.as_str()), addresses);
     }
 }

@@ -4,12 +4,13 @@
 //! A refusal keeps a client from the vote, and a displaced client is a lost node to the guard. That
 //! is only safe for a client whose vote expires, hence [`Candidate::keeps_vote_alone`].
 
-use super::cluster::{Candidate, Cluster, MAX_NODES, Session};
+use super::cluster::{Candidate, Cluster, MAX_NODES, Place, Session};
 use super::{Refusal, ServerConfig};
 use crate::base::{
     Change, ClusterName, Diagnostic, Millis, NodeId, RingAddresses, RingId, StoredFault, Time,
     TlsSupport, parse_stored,
 };
+use crate::vote::guard::GuardStore;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -35,7 +36,7 @@ struct Entry {
     /// Whether the nodes know this server as one without an identity, because they first met it
     /// with `-s off`.
     is_anonymous: bool,
-    /// Last admission of each node id, oldest first.
+    /// Last admission of each node id, oldest first. See [`Origin::is_usurped_by`] for an exception.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     nodes: Vec<Origin>,
 }
@@ -51,14 +52,43 @@ struct Origin {
     displaced_in: Option<RingId>,
 }
 
+impl Entry {
+    fn set_origin(&mut self, origin: Origin) {
+        self.nodes.retain(|one| one.id != origin.id);
+        if self.nodes.len() >= MAX_NODES {
+            self.nodes.remove(0);
+        }
+        self.nodes.push(origin);
+    }
+
+    /// Returns the connected clients that have the id of a verified node from another host.
+    fn usurpers(&self, cluster: &Cluster) -> Vec<Origin> {
+        if !self.nodes.iter().any(|last| last.is_verified) {
+            return Vec::new();
+        }
+        cluster
+            .sessions()
+            .filter(|(_, session)| !session.is_verified())
+            .filter_map(|(id, session)| Origin::new(id, session.place(), false))
+            .filter(|client| self.nodes.iter().any(|last| last.is_usurped_by(client)))
+            .collect()
+    }
+}
+
 impl Origin {
-    fn of(candidate: &Candidate<'_>) -> Option<Self> {
+    fn new(id: NodeId, place: Place<'_>, is_verified: bool) -> Option<Self> {
         Some(Self {
-            id: candidate.node,
-            host: candidate.place().host?,
-            is_verified: candidate.is_verified(),
+            id,
+            host: place.host?,
+            is_verified,
             displaced_in: None,
         })
+    }
+
+    /// Whether a client with this node's id has neither its certificate nor its host. Such a client
+    /// only counts as the node beside verified nodes, or once its whole cluster is connected.
+    fn is_usurped_by(&self, client: &Self) -> bool {
+        self.id == client.id && self.is_verified && !client.is_verified && self.host != client.host
     }
 
     /// Whether a candidate is this node, which has worked without a certificate before.
@@ -84,6 +114,7 @@ impl Registry {
         name: &ClusterName,
         candidate: &Candidate<'_>,
         cluster: Option<&Cluster>,
+        guards: &GuardStore,
         now: Time,
         config: &ServerConfig,
     ) -> Result<(), Refusal> {
@@ -120,7 +151,18 @@ impl Registry {
             return Ok(());
         }
         let is_stranger = entry.is_some_and(|entry| {
-            (entry.is_verified || !is_verified) && entry.addresses.are_all_different(own)
+            let mut hosts = entry.nodes.iter().map(|node| node.host);
+            let known = Place {
+                host: hosts.find(|host| own.contains(*host)),
+                ring_addresses: Some(&entry.addresses),
+            };
+            // With the same host names, this may be the cluster itself at new addresses. It only
+            // gives way to the known ones while it could not get the vote anyway.
+            let may_wait = !known.shares_name(candidate.place())
+                || guards.may_have_grant(now, name, candidate.heartbeat);
+            (entry.is_verified || !is_verified)
+                && known.is_foreign_to(candidate.place())
+                && may_wait
         });
         if is_stranger {
             // The wait begins with this attempt, because an outage of the server's network keeps a
@@ -166,7 +208,7 @@ impl Registry {
             (latest.ring_addresses(), latest.is_verified() == is_verified)
         {
             let old = std::mem::replace(&mut new.addresses, addresses.clone());
-            if !old.is_empty() && old != *addresses {
+            if old.is_resolved() && addresses.is_resolved() && !old.ips().eq(addresses.ips()) {
                 let new = addresses.clone();
                 change = Some(Change { old, new });
             }
@@ -180,18 +222,36 @@ impl Registry {
         change
     }
 
-    /// Records where an admitted client has connected from.
-    pub(super) fn on_admitted(&mut self, name: &ClusterName, candidate: &Candidate<'_>) {
-        let (Some(entry), Some(origin)) = (self.entries.get_mut(name), Origin::of(candidate))
-        else {
+    /// Records where a client has connected from, after it has been admitted to `cluster`.
+    pub(super) fn on_admitted(&mut self, cluster: &Cluster, candidate: &Candidate<'_>) {
+        let origin = Origin::new(candidate.node, candidate.place(), candidate.is_verified());
+        let (Some(entry), Some(origin)) = (self.entries.get_mut(cluster.name()), origin) else {
             return;
         };
-        if !entry.nodes.contains(&origin) {
-            entry.nodes.retain(|one| one.id != origin.id);
-            if entry.nodes.len() >= MAX_NODES {
-                entry.nodes.remove(0);
+        let is_usurper = entry.nodes.iter().any(|last| last.is_usurped_by(&origin));
+        if !entry.nodes.contains(&origin) && (!is_usurper || cluster.is_verified()) {
+            entry.set_origin(origin);
+            *self.is_changed = true;
+        }
+    }
+
+    /// Returns the ids that clients without a certificate have taken from verified nodes.
+    pub(super) fn usurped_ids(&self, cluster: &Cluster) -> Vec<NodeId> {
+        let entry = self.entries.get(cluster.name());
+        let usurpers = entry.into_iter().flat_map(|entry| entry.usurpers(cluster));
+        usurpers.map(|client| client.id).collect()
+    }
+
+    /// Accepts the new hosts of a cluster that has given up TLS, once all its nodes are connected.
+    pub(super) fn accept_hosts_if_complete(&mut self, cluster: &Cluster) {
+        let Some(entry) = self.entries.get_mut(cluster.name()) else {
+            return;
+        };
+        let usurpers = entry.usurpers(cluster);
+        if !usurpers.is_empty() && cluster.is_complete() {
+            for origin in usurpers {
+                entry.set_origin(origin);
             }
-            entry.nodes.push(origin);
             *self.is_changed = true;
         }
     }
@@ -290,15 +350,18 @@ impl Registry {
 /// Whether a connected node vouches for a client. `last` is the last admission with its node id.
 ///
 /// Ring ids are small counters, so anybody can guess one, and two clusters can have the same. If
-/// the client lacks the voucher's certificate or addresses, its host must therefore fit too.
+/// the client lacks the voucher's certificate or IP addresses, its host must therefore fit too. A
+/// client that has none of its host names either belongs to another cluster.
 fn is_ring_member(cluster: &Cluster, candidate: &Candidate<'_>, last: Option<&Origin>) -> bool {
     let place = candidate.place();
     let is_same_host = last.is_none_or(|last| Some(last.host) == place.host);
     let mut vouchers = cluster.vouchers(candidate.node, candidate.ring);
     vouchers.any(|voucher| {
+        if voucher.place().is_foreign_to(place) {
+            return is_same_host && voucher.place().shares_name(place);
+        }
         let lacks_certificate = voucher.is_verified() && !candidate.is_verified();
-        let is_suspect = lacks_certificate || voucher.place().is_foreign_to(place);
-        !is_suspect || is_same_host || voucher.place().lists(place)
+        !lacks_certificate || is_same_host || voucher.place().lists(place)
     })
 }
 

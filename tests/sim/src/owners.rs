@@ -41,6 +41,9 @@ pub(crate) struct Owners {
     has_verified_addresses: Fact,
     /// First attempt of a client that sends ring addresses, since the real nodes have left.
     challenged_at: Option<u64>,
+    /// Every list with which a client was admitted. A copy with one of their host names may be the
+    /// cluster itself at new addresses, so it only has to wait until the real grants have expired.
+    admitted_lists: Vec<RingAddresses>,
     /// Whether a copy has ever been admitted, so that the real nodes may have to wait in turn.
     has_admitted_copy: bool,
 }
@@ -155,6 +158,9 @@ impl Owners {
             self.knows_addresses.set(!client.has_other_addresses, now);
             self.has_verified_addresses.set(client.is_verified, now);
             self.challenged_at = None;
+            if !self.admitted_lists.contains(&client.lists) {
+                self.admitted_lists.push(client.lists.clone());
+            }
             self.has_admitted_copy |= client.is_namesake && client.is_verified;
         }
     }
@@ -163,7 +169,9 @@ impl Owners {
     /// certificates.
     fn objection(&self, namesake: &Client, verifies: bool, now: u64) -> Option<&'static str> {
         let is_equal = |real: &Client| real.is_ours && real.is_verified == namesake.is_verified;
+        let has_known_name = |list: &RingAddresses| list.shares_name(&namesake.lists);
         let has_precedence = self.knows_addresses.is_surely(true)
+            && !self.admitted_lists.iter().any(has_known_name)
             && (self.has_verified_addresses.is_surely(true) || !namesake.is_verified)
             && self.challenged_at.is_none_or(|at| now < at + PRECEDENCE);
         // It may return without its ring being known, but is displaced as soon as it reports that.

@@ -9,8 +9,8 @@ use sim::FaultKind::{
     RestartServer, ServerTls,
 };
 use sim::{
-    Budgets, Fault, FaultKind, Flaw, Namesake, NodeEdit, Outcome, Plan, SecondAddress, Skip, World,
-    simulate_all,
+    Budgets, Fault, FaultKind, Flaw, Namesake, NodeEdit, Outcome, Plan, SecondAddress, Skip,
+    Spelling, World, simulate_all,
 };
 
 const FOR_GOOD: u64 = u64::MAX;
@@ -169,6 +169,39 @@ fn copy_wins_only_after_long_blackout() {
     let with_copy = |length| with_namesakes(plan("on", Required, &blackout(length)), true, false);
     assert!(!has_admitted_namesake(&recovers(&with_copy(30_000), &[1])));
     assert_eq!(run(&with_copy(50_000)).skipped, Some(Skip::NameTaken));
+}
+
+/// Gives the nodes and their namesakes the same host names.
+fn with_same_names(steps: &[Step]) -> Plan {
+    let rename = |node| {
+        (
+            0,
+            FOR_GOOD,
+            FaultKind::EditNode(node, NodeEdit::Spell(Spelling::ShortName)),
+        )
+    };
+    let reload = |node| (1, 1, FaultKind::Reload(node));
+    let steps = [&[rename(0), rename(1), reload(0), reload(1)], steps].concat();
+    let mut plan = with_namesakes(plan("on", Required, &steps), true, false);
+    for fault in &mut plan.faults {
+        if let FaultKind::Namesake(clone) = &mut fault.kind {
+            clone.spelling = Spelling::ShortName;
+        }
+    }
+    plan
+}
+
+#[test]
+fn copy_with_same_names_waits_for_real_grants() {
+    for kind in [RestartServer, CrashServer] {
+        for length in [500, 3_000] {
+            let plan = with_same_names(&[(20_000, length, kind.clone())]);
+            assert!(!has_admitted_namesake(&recovers(&plan, &[1, 2])), "{plan}");
+        }
+    }
+    assert!(has_admitted_namesake(&run(&with_same_names(&blackout(
+        30_000
+    )))));
 }
 
 #[test]

@@ -146,7 +146,7 @@ pub fn server_events(notice: &Notice) -> Vec<Event> {
             }]
         }
         Notice::AddressesChanged { cluster, addresses } => {
-            let list = |addresses: &RingAddresses| addresses.iter().map(str::to_owned).collect();
+            let list = |all: &RingAddresses| all.ips().map(|ip| ip.to_string()).collect();
             vec![Event {
                 cluster: Some(cluster.clone()),
                 ..EventKind::AddressesChanged {

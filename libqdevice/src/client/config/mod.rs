@@ -342,7 +342,10 @@ impl ClusterConfig {
 }
 
 fn profile(cmap: &CmapSnapshot) -> Result<NodeProfile, ConfigFault> {
-    Ok(NodeProfile::new(tls(cmap)?, cmap.ring_addresses.clone()))
+    let configured = node_addresses(cmap);
+    let words = configured.iter().map(|(_, address)| address.as_str());
+    let addresses = cmap.ring_addresses.with_names(words);
+    Ok(NodeProfile::new(tls(cmap)?, addresses))
 }
 
 fn about_node(cmap: &CmapSnapshot) -> AboutNode {

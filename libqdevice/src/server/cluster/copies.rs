@@ -85,8 +85,8 @@ fn addresses_of<'a>(places: impl Iterator<Item = Place<'a>>) -> ClusterAddresses
         let ring = place
             .ring_addresses
             .into_iter()
-            .flat_map(RingAddresses::iter);
-        all.ring.extend(ring.map(str::to_owned));
+            .flat_map(RingAddresses::ips);
+        all.ring.extend(ring.map(|ip| ip.to_string()));
     }
     all
 }

@@ -11,6 +11,7 @@ mod requests;
 mod session;
 
 pub(super) use candidate::{Candidate, lists_option, lists_relay, server_id_for};
+pub(super) use place::Place;
 pub use relay::NoTakeOver;
 pub(super) use requests::Request;
 pub(super) use session::Session;

@@ -37,10 +37,12 @@ impl Cluster {
     }
 
     /// Returns the clients that must make way for a candidate, each with the reason. There are none
-    /// if the candidate will be refused anyway.
+    /// if the candidate will be refused anyway. The ids in `usurped` last belonged to verified
+    /// nodes on other hosts.
     pub(in crate::server) fn displaced_by(
         &self,
         candidate: &Candidate<'_>,
+        usurped: &[NodeId],
     ) -> Vec<(NodeId, Refusal)> {
         let mut displaced = Vec::new();
         for (node, session, member) in self.clients() {
@@ -48,7 +50,14 @@ impl Cluster {
                 member.ring != candidate.ring && self.has_verified_voucher(node, member);
             let is_weaker = candidate.is_verified() && !session.is_verified() && !is_known_as_real;
             let is_rival = node == candidate.node || !self.has_same_rules(candidate);
-            if is_weaker && (is_rival || self.is_of_other_cluster(node, candidate)) {
+            let is_of_other_cluster = || {
+                let has_id_of_real_node = member.ring != candidate.ring
+                    && (member.membership.contains(candidate.node) || usurped.contains(&node));
+                (has_id_of_real_node || session.place().is_foreign_to(candidate.place()))
+                    && !session.keeps_vote_alone
+                    && !self.has_verified_voucher(node, member)
+            };
+            if is_weaker && (is_rival || is_of_other_cluster()) {
                 displaced.push((node, Refusal::CertificateInUse));
             } else if node == candidate.node && self.takes_id_back(session, member, candidate) {
                 displaced.push((node, Refusal::IdOfRingMember));
@@ -57,18 +66,6 @@ impl Cluster {
             }
         }
         displaced
-    }
-
-    /// Whether a connected client has a node of its own with a candidate's id, or other addresses.
-    fn is_of_other_cluster(&self, node: NodeId, candidate: &Candidate<'_>) -> bool {
-        let (Some(session), Some(member)) = (self.session(node), self.members.get(&node)) else {
-            return false;
-        };
-        let has_that_id =
-            member.ring != candidate.ring && member.membership.contains(candidate.node);
-        (has_that_id || session.place().is_foreign_to(candidate.place()))
-            && !session.keeps_vote_alone
-            && !self.has_verified_voucher(node, member)
     }
 
     /// Whether the ring shows that a candidate is the real node, and the `holder` of its id is not.

@@ -28,14 +28,23 @@ impl<'a> Place<'a> {
         known.is_some_and(|(addresses, host)| addresses.contains(host))
     }
 
+    pub(in crate::server) fn shares_name(self, other: Self) -> bool {
+        let lists = self.ring_addresses.zip(other.ring_addresses);
+        lists.is_some_and(|(own, others)| own.shares_name(others))
+    }
+
     /// Whether both have sent ring addresses, and nothing connects the two.
     ///
-    /// With a NAT between them, two nodes have no ring address in common, but each lists the
-    /// address from which the other one connects.
+    /// With a NAT between them, two nodes have no IP address in common, but each lists the address
+    /// from which the other one connects. One direction is only enough with the same host names,
+    /// because a copy that runs in guests of a real node also connects from a listed address.
     pub(in crate::server) fn is_foreign_to(self, other: Self) -> bool {
+        let has_nat = match (self.lists(other), other.lists(self)) {
+            (true, true) => true,
+            (true, false) | (false, true) => self.shares_name(other),
+            (false, false) => false,
+        };
         let lists = self.ring_addresses.zip(other.ring_addresses);
-        lists.is_some_and(|(own, others)| own.are_all_different(others))
-            && !self.lists(other)
-            && !other.lists(self)
+        lists.is_some_and(|(own, others)| own.are_all_different(others)) && !has_nat
     }
 }

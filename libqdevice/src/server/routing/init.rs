@@ -76,7 +76,9 @@ impl Parts {
             .add_to_cluster(&name, &candidate, turn)
             .inspect_err(|refusal| self.note_copy(&name, &candidate, *refusal, turn))?;
         self.register(cluster, candidate.node, turn);
-        self.registry.on_admitted(&name, &candidate);
+        if let Some(cluster) = self.clusters.get(cluster) {
+            self.registry.on_admitted(cluster, &candidate);
+        }
         if let Some(connection) = self.connections.get_mut(id) {
             connection.on_admitted(cluster, candidate.node);
         }
@@ -97,10 +99,11 @@ impl Parts {
         turn: &mut Turn<'_>,
     ) -> Result<ClusterId, Refusal> {
         let connected = self.clusters.named(name);
+        let guards = &self.guards;
         self.registry
-            .check(name, candidate, connected, turn.now, turn.config)?;
+            .check(name, candidate, connected, guards, turn.now, turn.config)?;
         if let Some(cluster) = connected {
-            let displaced = cluster.displaced_by(candidate);
+            let displaced = cluster.displaced_by(candidate, &self.registry.usurped_ids(cluster));
             self.displace(name, displaced, turn);
         }
         self.clusters.admit(name, candidate, &mut self.guards, turn)

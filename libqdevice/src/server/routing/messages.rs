@@ -139,6 +139,7 @@ impl Parts {
         if has_profile || kind == MsgType::NodeList {
             if let Some(cluster) = self.clusters.get(cluster) {
                 self.registry.require_tls_if_complete(cluster);
+                self.registry.accept_hosts_if_complete(cluster);
             }
         }
         Ok(result.ok_or(Refusal::BeforeInit(kind))??)

@@ -10,6 +10,8 @@ use crate::wire::{PreInit, ReplyErrorCode};
 const NO_CERTIFICATE: Outcome = Refused(ReplyErrorCode::CertificateInUse);
 const DUPLICATE: Outcome = Refused(ReplyErrorCode::DuplicateNodeId);
 const OTHER_RING: RingId = RingId::new(1, 40);
+const NAMED: &str = "10.0.0.1 10.0.0.2 n1 n2";
+const NAMED_COPY: &str = "10.9.0.1 10.9.0.2 n1 n2";
 const OTHER_HOST: &str = "198.51.100.9";
 
 /// Returns the node ids with the numbers of their connections.
@@ -133,7 +135,8 @@ fn plain_node_returns_in_split_after_restart() {
 
 #[test]
 fn ring_member_may_have_other_addresses() {
-    for (real, moved) in [(REQUIRED, CLONE), (OFF, STAGING)] {
+    for tls in [TlsSupport::Required, TlsSupport::Unsupported] {
+        let (real, moved) = (ours(tls, NAMED), ours(tls, NAMED_COPY));
         let mut bench = beside(real, real);
         assert_eq!(
             moved.in_ring(OTHER_RING).connect(&mut bench, 3, 2),
@@ -149,6 +152,96 @@ fn ring_member_may_have_other_addresses() {
 }
 
 #[test]
+fn same_ring_id_and_nat_do_not_admit_namesake() {
+    for (real, namesake, refusal) in [
+        (REQUIRED, CLONE, OTHER_ADDRESSES),
+        (OFF, STAGING, OTHER_ADDRESSES),
+        (ON, STAGING, NO_CERTIFICATE),
+    ] {
+        assert_eq!(namesake.connect(&mut beside(real, real), 3, 2), refusal);
+    }
+}
+
+#[test]
+fn copy_in_guest_of_real_node_is_refused() {
+    let mut bench = beside(REQUIRED, REQUIRED);
+    for ring in [REQUIRED.ring, OTHER_RING] {
+        let guest = CLONE.from("10.0.0.1").in_ring(ring);
+        assert_eq!(guest.connect(&mut bench, ring.seq, 2), OTHER_ADDRESSES);
+    }
+}
+
+#[test]
+fn copy_with_loopback_address_is_refused() {
+    let copy = ours(TlsSupport::Required, "127.0.1.1 10.9.0.2 s1 s2").in_ring(OTHER_RING);
+    let mut bench = beside(REQUIRED, REQUIRED);
+    assert_eq!(copy.connect(&mut bench, 3, 2), OTHER_ADDRESSES);
+}
+
+#[test]
+fn same_names_wait_only_for_known_grants() {
+    let [real, moved] = [NAMED, NAMED_COPY].map(|list| ours(TlsSupport::Required, list));
+    let mut bench = server();
+    real.join(&mut bench, 1, 1, &[1]);
+    leave(&mut bench, 1);
+    let name = "K".into();
+    let has_grant = |bench: &Bench| {
+        let guards = &bench.server.parts.guards;
+        guards.may_have_grant(Time::from_millis(bench.now), &name, Millis(8_000))
+    };
+    assert!(has_grant(&bench));
+    assert_eq!(moved.connect(&mut bench, 2, 1), OTHER_ADDRESSES);
+    for _ in 0..31 {
+        if has_grant(&bench) {
+            bench.advance(1_000);
+        }
+    }
+    assert_eq!(moved.connect(&mut bench, 3, 1), Admitted);
+
+    let mut bench = restart(&mut bench, server());
+    assert_eq!(real.connect(&mut bench, 1, 1), Admitted);
+}
+
+#[test]
+fn node_behind_nat_returns_after_its_peer() {
+    // The server may be in the network of node 1, or outside both.
+    for host in ["10.0.0.1", "203.0.113.1"] {
+        let first = ours(TlsSupport::Required, "10.0.0.1 203.0.113.2 n1 n2").from(host);
+        let second = ours(TlsSupport::Required, "10.9.0.2 203.0.113.1 n1 n2").from("203.0.113.2");
+        let mut bench = beside(first, second);
+        leave(&mut bench, 1);
+        assert_eq!(first.connect(&mut bench, 3, 1), Admitted);
+    }
+}
+
+#[test]
+fn certificate_displaces_usurper_of_absent_node() {
+    for (host, stays) in [(OTHER_HOST, false), (ON.host, true)] {
+        let mut bench = beside(ON, ON);
+        leave(&mut bench, 1);
+        let plain = C_OFF.from(host).in_ring(OTHER_RING);
+        plain.join(&mut bench, 3, 1, &[1]);
+        ON.join(&mut bench, 4, 2, &[2]);
+        assert_eq!(connected(&bench).contains(&(1, 3)), stays, "{host}");
+        leave(&mut bench, 3);
+        assert_eq!(plain.connect(&mut bench, 5, 1) == Admitted, stays);
+    }
+}
+
+#[test]
+fn complete_plain_cluster_may_change_hosts() {
+    let mut bench = beside(ON, ON);
+    leave(&mut bench, 1);
+    let moved = C_OFF.from(OTHER_HOST);
+    moved.join(&mut bench, 3, 1, &[1, 2]);
+    moved.join(&mut bench, 4, 2, &[1, 2]);
+    leave(&mut bench, 4);
+    bench.send(3, membership(OTHER_RING, &[1]));
+    ON.in_ring(RingId::new(2, 40)).join(&mut bench, 5, 2, &[2]);
+    assert_eq!(connected(&bench), [(1, 3), (2, 5)]);
+}
+
+#[test]
 fn c_node_vouches_for_member_with_new_addresses() {
     let mut bench = beside(C_ON, ON);
     let moved = CLONE.from(OTHER_HOST);
@@ -161,16 +254,28 @@ fn c_node_vouches_for_member_with_new_addresses() {
 
 /// Nodes of 4.0.0-rc.11 send the host names and their own address.
 #[test]
-fn list_with_names_never_looks_like_a_copy() {
+fn real_list_of_rc11_is_not_taken_for_a_copy() {
     let short = ours(TlsSupport::Required, "10.0.0.1 n1 n2");
     let full = ours(TlsSupport::Required, "10.0.0.2 n1.example n2.example");
-    for (first, second) in [(short, full), (short, CLONE), (CLONE, full)] {
+    for (first, second) in [(short, full), (short, REQUIRED), (REQUIRED, full)] {
         let mut bench = server();
         first.join(&mut bench, 1, 1, &[1]);
         let mut restarted = restart(&mut bench, server());
         for bench in [&mut bench, &mut restarted] {
             assert_eq!(second.in_ring(OTHER_RING).connect(bench, 2, 2), Admitted);
         }
+    }
+}
+
+#[test]
+fn copy_is_refused_beside_nodes_of_rc11() {
+    let old = ours(TlsSupport::Required, "10.0.0.1 n1 n2");
+    let old_copy = ours(TlsSupport::Required, "10.9.0.2 s1 s2");
+    for (real, copy) in [(old, old_copy), (old, CLONE), (REQUIRED, old_copy)] {
+        let mut bench = server();
+        real.join(&mut bench, 1, 1, &[1]);
+        let copy = copy.in_ring(OTHER_RING);
+        assert_eq!(copy.connect(&mut bench, 2, 2), OTHER_ADDRESSES);
     }
 }
 
@@ -201,7 +306,13 @@ fn updated_node_takes_id_back_from_clone() {
 
 #[test]
 fn clone_with_same_ring_id_yields_to_real_node() {
-    for (real, clone) in [(REQUIRED, CLONE), (OFF, STAGING), (ON, STAGING)] {
+    use TlsSupport::{Required, Supported, Unsupported};
+    for (of_real, of_clone) in [
+        (Required, Required),
+        (Unsupported, Unsupported),
+        (Supported, Unsupported),
+    ] {
+        let (real, clone) = (ours(of_real, NAMED), ours(of_clone, NAMED_COPY));
         // Both clusters are behind one NAT.
         let mut bench = beside(real, real);
         clone.join(&mut bench, 3, 2, &[1, 2]);
@@ -213,9 +324,17 @@ fn clone_with_same_ring_id_yields_to_real_node() {
 
 #[test]
 fn nodes_with_nat_between_them_connect_in_split() {
-    let first = ours(TlsSupport::Required, "10.0.0.1 203.0.113.2");
+    let first = ours(TlsSupport::Required, "10.0.0.1 203.0.113.2").from("203.0.113.1");
     let second = ours(TlsSupport::Required, "10.9.0.2 203.0.113.1").from("203.0.113.2");
-    for (one, other) in [(first, second), (second, first)] {
+    // With host names, it is enough that one of them lists the other's host.
+    let named = ours(TlsSupport::Required, "10.0.0.1 203.0.113.2 n1 n2");
+    let peer = ours(TlsSupport::Required, "10.9.0.2 203.0.113.1 n1 n2").from("203.0.113.2");
+    for (one, other) in [
+        (first, second),
+        (second, first),
+        (named, peer),
+        (peer, named),
+    ] {
         let mut bench = server();
         one.join(&mut bench, 1, 1, &[1]);
         assert_eq!(

@@ -169,6 +169,14 @@ impl GuardStore {
         }
     }
 
+    /// Whether a node of a disconnected cluster with this heartbeat may still cast the vote.
+    pub fn may_have_grant(&self, now: Time, name: &ClusterName, heartbeat: Millis) -> bool {
+        let known = self.closed.get(name).map(|closed| closed.end);
+        let longest_vote = vote_times::after_restart(heartbeat);
+        let unknown = self.unknown_votes.map(|at| at.after(longest_vote));
+        known.max(unknown).is_some_and(|end| end > now)
+    }
+
     fn remove(&mut self, name: &ClusterName) -> Option<Closed> {
         let closed = self.closed.remove(name)?;
         self.by_end.remove(&(closed.end, name.clone()));
