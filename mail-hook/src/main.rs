@@ -59,7 +59,7 @@ fn run(host: &Host, input: &Input, print: &mut dyn FnMut(&str)) -> Outcome {
     for line in &lines {
         host.log(line);
     }
-    if matches!(status, Status::Failed | Status::TryAgain) {
+    if accepted.is_empty() {
         return Outcome { status, lines };
     }
     lines.push(format!(
@@ -121,12 +121,13 @@ fn send_to_each<'a>(
     });
     let status = if accepted.len() == recipients.len() {
         Status::Sent
-    } else if !accepted.is_empty() {
-        Status::SentDespiteMistake
-    } else if deferred.is_empty() {
+    } else if !deferred.is_empty() {
+        // If a wrapper discards the list, the daemon then sends duplicates rather than nothing.
+        Status::TryAgain
+    } else if accepted.is_empty() {
         Status::Failed
     } else {
-        Status::TryAgain
+        Status::SentDespiteMistake
     };
     (Outcome { status, lines }, accepted)
 }

@@ -273,7 +273,7 @@ fn every_recipient_gets_the_mail_once() {
 #[test]
 fn failing_recipient_holds_up_no_other() {
     for (recipients, status, left, sent) in [
-        ("busy unknown ops", 78, Some("busy"), "ops\n"),
+        ("busy unknown ops", 75, Some("busy"), "ops\n"),
         ("unknown ops", 78, Some(""), "ops\n"),
         ("busy unknown", 75, None, ""),
     ] {
@@ -285,7 +285,7 @@ fn failing_recipient_holds_up_no_other() {
         );
     }
     let (status, output) = host_with_recipients("busy ops").run("hook-test");
-    assert_eq!((status, deferred(&output)), (1, None));
+    assert_eq!((status, deferred(&output)), (75, None));
     assert_has(&output, "from root@arbiter to ops.");
 }
 

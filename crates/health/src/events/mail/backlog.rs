@@ -70,6 +70,14 @@ impl Backlog {
         }
     }
 
+    /// Keeps the mail, because an administrator can repair whatever has made the hook fail.
+    pub(super) fn on_rejected(&mut self, now: Time, recipient: &str) {
+        if let Some(queue) = self.0.get_mut(recipient) {
+            queue.is_sending = false;
+            queue.retry_at = now.after(AFTER_REJECTION);
+        }
+    }
+
     pub(super) fn remove_oldest(&mut self, recipient: &str) {
         if let Some(queue) = self.0.remove(recipient) {
             for (at, mail) in queue.mails.into_iter().skip(1) {
@@ -85,6 +93,8 @@ pub(super) fn next_pause(last: Millis) -> Millis {
 }
 
 pub(super) const LONGEST_RETRY: Millis = Millis(30_000);
+
+pub(super) const AFTER_REJECTION: Millis = Millis(300_000);
 
 /// Limit for the mails of one recipient, because they are stored in the health file.
 const MAX_MAILS: usize = 16;

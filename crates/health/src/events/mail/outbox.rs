@@ -1,6 +1,6 @@
 //! Groups the news of a daemon into mails, and keeps it until a mail server has accepted it.
 
-use super::backlog::{Backlog, LONGEST_RETRY, next_pause};
+use super::backlog::{AFTER_REJECTION, Backlog, LONGEST_RETRY, next_pause};
 use super::compose::{Cluster, Mail, compose};
 use super::message::{Calendar, HOUR, Message, short};
 use super::notices::Notices;
@@ -429,10 +429,8 @@ impl Outbox {
                 self.on_delivery(now, Delivery::Accepted);
             }
             Receipt::Retry(recipient, Delivery::Deferred) => backlog.on_deferred(now, &recipient),
-            Receipt::Retry(
-                recipient,
-                Delivery::Accepted | Delivery::Rejected | Delivery::Disabled,
-            ) => {
+            Receipt::Retry(recipient, Delivery::Rejected) => backlog.on_rejected(now, &recipient),
+            Receipt::Retry(recipient, Delivery::Accepted | Delivery::Disabled) => {
                 backlog.remove_oldest(&recipient);
                 self.is_changed = true;
             }
@@ -517,8 +515,6 @@ const LONGEST_GATHER: Millis = Millis(30_000);
 
 /// Interval at which the outbox checks whether a reminder or delayed news is due.
 const LOOK_AGAIN: Millis = Millis(10_000);
-
-const AFTER_REJECTION: Millis = Millis(300_000);
 
 /// Keeps the sums of times from overflowing, whatever a file says.
 const LATEST_ORIGIN: u64 = u64::MAX / 2;

@@ -216,6 +216,9 @@ fn deferred_recipient_has_its_own_queue() {
     let second = send(&mut outbox, at(3), &["busy"]);
     assert_eq!(outbox.retries(at(3)), []);
     outbox.on_receipt(at(3), retry("stalled", Delivery::Rejected));
+    assert_eq!(outbox.retries(at(302)), []);
+    assert_eq!(outbox.retries(at(303)).len(), 1);
+    outbox.on_receipt(at(303), retry("stalled", Delivery::Accepted));
     assert_eq!(outbox.deferred_recipients(), ["busy"]);
 
     let file = serde_json::to_vec(&outbox.stored(at(3), json!({}))).unwrap();
