@@ -80,10 +80,16 @@ pub(super) fn check_start(situation: &Situation) -> Option<Finding> {
             "sbd delays its start by {delay} s, but systemd only waits {limit} s for it, so \
              neither sbd nor Pacemaker will start after a reboot"
         ),
-        _ if delay <= fencing && may_fence(situation, watchdog) => format!(
-            "sbd delays its start by {delay} s, but fencing can take {fencing} s. If this node \
-             reboots quickly, it can be declared fenced after its return, which stops its Pacemaker"
-        ),
+        _ if delay <= fencing && may_fence(situation, watchdog) => {
+            let start = match delay {
+                0 => "sbd does not delay its start".to_owned(),
+                _ => format!("sbd delays its start by {delay} s"),
+            };
+            format!(
+                "{start}, but fencing can take {fencing} s. If this node reboots quickly, it can \
+                 be declared fenced after its return, which stops its Pacemaker"
+            )
+        }
         _ => return None,
     };
     let fix = Fix::new([delay_start(sbd, fencing)]);
