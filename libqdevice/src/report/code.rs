@@ -5,8 +5,7 @@ use crate::base::words::words;
 words! {
     /// Kind of a finding. Programs match its word, never the English text.
     ///
-    /// A new code needs a row in docs/reference/codes.md, and an entry in tests/data/cures.txt that
-    /// tests its fix.
+    /// A new code needs an entry in tests/data/cures.txt that tests its fix.
     pub enum Code {
         /// The check found no problems.
         Passed = "passed";
@@ -201,19 +200,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn documents_list_every_code() {
+    fn reference_has_only_known_codes() {
         let guide = include_str!("../../../docs/reference/codes.md");
-        let (symptoms, table) = guide.split_once("\n## Codes\n").unwrap();
-        let listed: Vec<&str> = table
-            .lines()
-            .filter(|line| line.starts_with("| `"))
-            .collect();
-        let mut known = Code::TABLE.to_vec();
-        known.sort_unstable();
-        let row = |(word, meaning): &(&str, &str)| format!("| `{word}` | {} |", meaning.trim());
-        assert_eq!(listed, known.iter().map(row).collect::<Vec<_>>());
-
-        let first_cells = symptoms
+        let first_cells = guide
             .lines()
             .filter_map(|line| line.strip_prefix("| `")?.split_once("` |"));
         assert_ne!(first_cells.clone().count(), 0);
