@@ -19,6 +19,8 @@ pub enum Problem {
     NoQuorum,
     /// Another error of this node, such as a forced vote or a wrong setting.
     Fault(HealthState),
+    /// This server is refusing a second cluster with the same name and certificate.
+    NameShared,
     /// A node is not a member, and no clean shutdown was observed.
     NodeMissing(NodeId),
     /// This node is not connected to the arbiter of this name.
@@ -40,6 +42,7 @@ impl Problem {
             Self::ClusterStopped => "cluster-stopped",
             Self::NoQuorum => "no-quorum",
             Self::Fault(state) => state.word(),
+            Self::NameShared => "name-shared",
             Self::NodeMissing(_) => "node-missing",
             Self::ArbiterLost(_) => "arbiter-lost",
             Self::NodeApart(_) => "node-apart",
@@ -64,6 +67,7 @@ impl Problem {
             | Self::ClusterStopped
             | Self::NoQuorum
             | Self::Fault(_)
+            | Self::NameShared
             | Self::ArbiterLost(_) => None,
         }
     }
@@ -81,6 +85,7 @@ impl Problem {
             Self::NoQuorum => HealthLevel::Inquorate,
             Self::ClientRejected
             | Self::Fault(_)
+            | Self::NameShared
             | Self::NodeMissing(_)
             | Self::ArbiterLost(_)
             | Self::NodeApart(_)

@@ -1,14 +1,14 @@
 //! Selects the events that are worth keeping in the history.
 
 use super::{Event, EventKind, NO_VOTE};
-use libqdevice::base::{ClusterName, Time, Vote};
+use libqdevice::base::{ClusterName, RejectReason, Time, Vote};
 use std::collections::BTreeSet;
 
 /// Omits events that others imply, and repeated rejections.
 #[derive(Debug, Default)]
 pub struct HistoryFilter {
-    /// Clusters and reasons of the rejections that have passed since `period_start`.
-    rejections: BTreeSet<(Option<ClusterName>, Option<&'static str>)>,
+    /// Clusters and causes of the rejections that have passed since `period_start`.
+    rejections: BTreeSet<(Option<ClusterName>, Option<&'static str>, Option<String>)>,
     period_start: Time,
 }
 
@@ -44,7 +44,10 @@ impl HistoryFilter {
             self.rejections.clear();
             self.period_start = now;
         }
-        let key = (event.cluster.clone(), event.reason);
+        // This reason has several causes, such as a missing certificate or a copy of the cluster.
+        let is_refusal = event.reason == Some(RejectReason::Refused.word());
+        let cause = if is_refusal { event.text.clone() } else { None };
+        let key = (event.cluster.clone(), event.reason, cause);
         self.rejections.len() < MAX_REJECTIONS && self.rejections.insert(key)
     }
 }

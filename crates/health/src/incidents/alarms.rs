@@ -67,6 +67,10 @@ impl Seen {
             Problem::NoVote(node),
             Problem::NodeStopped(node),
         ];
+        // The rejection has a note. It can last for days, in which the cluster itself is healthy.
+        if word == Problem::NameShared.word() {
+            return true;
+        }
         if word == Problem::ArbiterLost(String::new()).word() {
             return self.lacks_arbiter;
         }

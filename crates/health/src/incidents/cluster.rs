@@ -142,7 +142,7 @@ impl Cluster {
                     self.add_vote(step);
                 }
             }
-            ("vote-withheld", Some(holder)) => self.votes.on_withheld(holder),
+            ("vote-withheld", Some(holder)) => self.on_withheld(holder),
             ("vote-withheld", None) => self.steps.add(at, Vec::new(), Fact::AwaitsAllNodes),
             ("health-changed", _) if entry.problems.is_none() => self.end_monitoring(at, out),
             ("health-changed", _) => self.on_health(entry),
@@ -222,6 +222,17 @@ impl Cluster {
                 self.steps.add(at, vec![id], Fact::HeuristicsFailed);
             }
             _ => {}
+        }
+    }
+
+    /// After a restore, this is the only event about a node that is missing.
+    fn on_withheld(&mut self, holder: NodeId) {
+        self.votes.on_withheld(holder);
+        if self.nodes.len() < MAX_NODES {
+            self.nodes.entry(holder).or_insert_with(|| Node {
+                sight: Sight::Lost,
+                ..Node::default()
+            });
         }
     }
 

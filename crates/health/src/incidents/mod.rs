@@ -31,6 +31,7 @@ pub use quorum::START_MS;
 
 use crate::events::{MISSED, Source};
 use cluster::Cluster;
+use entry::between;
 use libqdevice::report::Moment;
 use std::collections::BTreeMap;
 
@@ -64,13 +65,24 @@ pub fn derive(source: Source, entries: impl IntoIterator<Item = Entry>, now: Mom
     // A node has only one cluster, which some of its events do not name.
     let mut clusters: BTreeMap<String, Cluster> = BTreeMap::new();
     let (mut incidents, mut notes) = (Vec::new(), Vec::new());
+    let mut rejections = BTreeMap::new();
     for entry in entries {
         let is_note = match entry.event.as_str() {
             // Otherwise the incidents of the clusters tell of these.
             "daemon-started" | "daemon-stopped" | "unplanned-restart" => {
                 clusters.values().all(Cluster::is_empty)
             }
-            "client-rejected" | "certificate-expiring" | "cluster-gone" | "hook-test" => continue,
+            "client-rejected" => {
+                // A client that has named no cluster is not a node.
+                let key = (entry.cluster.clone(), entry.text.clone());
+                let last = rejections.insert(key, entry.at_ms);
+                let is_repeat = last.is_some_and(|last| between(last, entry.at_ms) < REPEAT_MS);
+                if entry.cluster.is_none() || is_repeat {
+                    continue;
+                }
+                true
+            }
+            "certificate-expiring" | "cluster-gone" | "hook-test" => continue,
             event => !cluster::EVENTS.contains(&event),
         };
         let is_followed = !is_note || entry.event == MISSED || source == Source::Qdevice;
@@ -104,3 +116,6 @@ pub fn derive(source: Source, entries: impl IntoIterator<Item = Entry>, now: Mom
     items.sort_by_key(Item::began_at);
     items
 }
+
+/// Time within which a rejection only repeats the last one. The history stores one in ten minutes.
+const REPEAT_MS: u64 = 30 * 60_000;

@@ -101,6 +101,41 @@ impl History {
 }
 
 #[test]
+fn rebuilt_arbiter_misses_the_absent_node() {
+    let mut history = History::default();
+    history
+        .connect(0, 1, &[1])
+        .choose(0, &[1], "alone")
+        .add(0, "vote-withheld", json!({"node": 2}))
+        .vote(15, 1, "ack")
+        .quorum(15, 1, "quorate")
+        .alarm(120, &["node-missing"]);
+    let text = history.text(Source::Qnetd);
+    assert!(text.ends_with("no recovery yet."), "{text}");
+    assert!(!text.contains("healthy again"), "{text}");
+}
+
+#[test]
+fn refused_copy_is_one_note_between_incidents() {
+    let mut history = History::healthy();
+    let refusal = json!({"text": "other addresses", "sentence": "A client was rejected"});
+    history
+        .add(10, "client-rejected", refusal.clone())
+        .alarm(30, &["name-shared"]);
+    for second in [100, 700] {
+        history
+            .stop_node_2(second)
+            .ring(second + 30, 1, &[1, 2])
+            .join(second + 31, 2)
+            .add(second + 510, "client-rejected", refusal.clone());
+    }
+    let text = history.text(Source::Qnetd);
+    let lines: Vec<&str> = text.lines().collect();
+    assert_eq!(lines.len(), 3, "{text}");
+    assert_eq!(lines[0], "A client was rejected");
+}
+
+#[test]
 fn arbiter_tells_the_outage_that_it_missed() {
     let periods = json!([{"began_ago_ms": 50_000, "ended_ago_ms": null}]);
     let absence = json!({"node": 1, "lost_ago_ms": 61_000, "known_ago_ms": 61_000,

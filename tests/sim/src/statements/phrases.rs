@@ -159,7 +159,7 @@ pub(super) fn of_state(state: HealthState) -> Vec<Claim> {
 }
 
 /// Returns one problem of each kind.
-fn problems() -> [Problem; 10] {
+fn problems() -> [Problem; 11] {
     let node = NodeId(1);
     [
         Problem::ClientRejected,
@@ -167,6 +167,7 @@ fn problems() -> [Problem; 10] {
         Problem::ClusterStopped,
         Problem::NoQuorum,
         Problem::Fault(HealthState::SlowLink),
+        Problem::NameShared,
         Problem::NodeMissing(node),
         Problem::ArbiterLost(String::new()),
         Problem::NodeApart(node),
@@ -186,11 +187,16 @@ pub(super) fn problem_named(word: Option<&str>) -> Problem {
 #[expect(clippy::too_many_lines, reason = "one arm for each problem")]
 pub(super) fn of_problem(problem: &Problem) -> Vec<Claim> {
     match problem {
-        Problem::ClientRejected => vec![
-            cause("is rejecting connections", refuses_client),
+        Problem::NameShared => vec![
             cause("is refusing a second cluster", |it| {
                 it.truth.has_recent_copy
             }),
+            good("is no longer refusing a second cluster", |it| {
+                !it.any(|it| is_refused(it) && it.is_in_cluster())
+            }),
+        ],
+        Problem::ClientRejected => vec![
+            cause("is rejecting connections", refuses_client),
             // The problem only concerns the members, so namesakes may still be rejected.
             good("is no longer rejecting connections", |it| {
                 !it.any(|it| is_refused(it) && it.is_in_cluster())

@@ -7,8 +7,8 @@ use super::peers::{SHUTDOWN, STOPPED_AND_LEFT};
 use super::tracker::Tracker;
 use super::urgency::{Departure, Urgency};
 use crate::Problem::{
-    self, ArbiterLost, ClientRejected, ClusterLost, ClusterStopped, Fault, NoQuorum, NoVote,
-    NodeApart, NodeMissing, NodeStopped,
+    self, ArbiterLost, ClientRejected, ClusterLost, ClusterStopped, Fault, NameShared, NoQuorum,
+    NoVote, NodeApart, NodeMissing, NodeStopped,
 };
 use crate::judgement::{
     COPY_FIX, ClusterDiagnosis, Condition, REJECTION_FIX, apart_fix, both_sides, cluster_condition,
@@ -68,10 +68,13 @@ impl ClusterView<'_> {
             None => self.without_nodes(tracker),
         };
         // Anyone can cause a rejection, so it matters only while it can explain why a node is not
-        // connected. Only a client with the cluster's certificate counts as a copy.
+        // connected.
         let may_be_rejected = self.report.is_none() || self.found.may_be_rejected();
-        if self.rejection.is_some() && may_be_rejected || self.copy().is_some() {
+        if self.rejection.is_some() && may_be_rejected {
             problems.push((ClientRejected, Urgency::Routine));
+        }
+        if self.copy().is_some() {
+            problems.push((NameShared, Urgency::Routine));
         }
         problems
     }
@@ -214,11 +217,11 @@ impl Wording for ClusterView<'_> {
         let is_removed = |node| self.nodes().all(|one| one.id != node);
         match (problem, course) {
             (_, Ended) if problem.node().is_some_and(is_removed) => is("no longer configured"),
-            (ClientRejected, Lasting) => match self.copy() {
-                Some(sides) => is("refusing a second cluster with this name").with_remark(sides),
-                None => is("rejecting connections from the cluster")
-                    .with_remark(self.rejection.unwrap_or("the log has the reason")),
-            },
+            (NameShared, Lasting | Unstable) => is("refusing a second cluster with this name")
+                .with_remark(self.copy().as_deref().unwrap_or("the log has its address")),
+            (NameShared, Ended) => is("no longer refusing a second cluster"),
+            (ClientRejected, Lasting) => is("rejecting connections from the cluster")
+                .with_remark(self.rejection.unwrap_or("the log has the reason")),
             (ClientRejected, Unstable) => keeps("rejecting connections from the cluster"),
             (ClientRejected, Ended) => is("no longer rejecting connections"),
             (ClusterLost, Lasting) => {
@@ -265,7 +268,7 @@ impl Wording for ClusterView<'_> {
     fn advice(&self, problem: &Problem, course: Course, who: &str) -> String {
         let doctor = "run corosync-qdevice-tool doctor on";
         match (problem, course) {
-            (ClientRejected, _) if self.copy().is_some() => COPY_FIX.to_owned(),
+            (NameShared, _) => COPY_FIX.to_owned(),
             (ClientRejected, _) => REJECTION_FIX.to_owned(),
             (ClusterStopped, _) => stopped_cluster_fix(self.name),
             (ClusterLost, Lasting) => lost_cluster_fix(self.name),

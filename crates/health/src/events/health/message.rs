@@ -92,7 +92,9 @@ pub(super) fn event(announcement: &Announcement, wording: &impl Wording) -> Even
     let is_unstable = news.iter().any(|(_, course)| *course == Course::Unstable)
         || level.new != HealthLevel::Ok && condition.level == HealthLevel::Ok;
     let reason = match alarm.open.first() {
-        Some(problem @ (Problem::ClientRejected | Problem::ClusterStopped)) => problem.word(),
+        Some(
+            problem @ (Problem::ClientRejected | Problem::ClusterStopped | Problem::NameShared),
+        ) => problem.word(),
         _ if is_unstable => HealthState::Unstable.word(),
         Some(_) | None => condition.cause.word(),
     };

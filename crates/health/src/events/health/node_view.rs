@@ -8,8 +8,8 @@ use super::peers::{Peers, STOPPED_AND_LEFT};
 use super::tracker::Tracker;
 use super::urgency::{Departure, SETTLING, Urgency};
 use crate::Problem::{
-    self, ArbiterLost, ClientRejected, ClusterLost, ClusterStopped, Fault, NoQuorum, NoVote,
-    NodeApart, NodeMissing, NodeStopped,
+    self, ArbiterLost, ClientRejected, ClusterLost, ClusterStopped, Fault, NameShared, NoQuorum,
+    NoVote, NodeApart, NodeMissing, NodeStopped,
 };
 use crate::judgement::ExclusionAdvice as _;
 use crate::judgement::{BROKEN_LINK_FIX, Condition, Diagnosis, apart_fix, node_condition};
@@ -64,7 +64,7 @@ impl NodeView<'_> {
             NoQuorum if self.was_quorate => Urgency::Immediate,
             NoVote(_) => Urgency::Aftermath,
             NoQuorum | Fault(_) | NodeStopped(_) | ClientRejected | ClusterLost
-            | ClusterStopped => Urgency::Routine,
+            | ClusterStopped | NameShared => Urgency::Routine,
         };
         Some((problem, urgency))
     }
@@ -294,7 +294,9 @@ impl Wording for NodeView<'_> {
             (NoQuorum, Unstable) => keeps("losing quorum"),
             (NoQuorum, Ended) => has("quorum again"),
             // Only an arbiter observes these.
-            (ClientRejected | ClusterLost | ClusterStopped, _) => in_state(problem, course),
+            (ClientRejected | ClusterLost | ClusterStopped | NameShared, _) => {
+                in_state(problem, course)
+            }
         }
     }
 
@@ -305,7 +307,10 @@ impl Wording for NodeView<'_> {
                 "check the network between the nodes (corosync-cfgtool -s on each node shows its links). For details, {doctor}"
             ),
             (Fault(HealthState::RingStalled), _) => BROKEN_LINK_FIX.to_owned(),
-            (Fault(_) | NoVote(_) | ClientRejected | ClusterLost | ClusterStopped, _) => doctor,
+            (
+                Fault(_) | NoVote(_) | ClientRejected | ClusterLost | ClusterStopped | NameShared,
+                _,
+            ) => doctor,
             (ArbiterLost(host), _) if self.is_rejected_by(host) => match self.exclusion_by(host) {
                 Some(exclusion) => format!("{}. {NO_REBOOT}", exclusion.fix()),
                 None => format!("{doctor} {CHECK_ACCESS}. {NO_REBOOT}"),

@@ -166,9 +166,8 @@ impl Watched {
         }
         self.forget_old_rejections(now);
         self.rejected_at = now;
-        let was_rejected = self.is_rejected();
         self.rejections = self.rejections.saturating_add(1);
-        if was_rejected
+        if self.is_rejected()
             || self.rejections >= MIN_REJECTIONS
             || self.tracker.is_open(&Problem::ClientRejected)
         {
@@ -180,7 +179,8 @@ impl Watched {
                 .collect();
             self.rejection = Some(text.into());
         }
-        !was_rejected && self.is_rejected()
+        // Any further rejection may be that of a copy, which only a check can show.
+        self.is_rejected()
     }
 
     /// Handles a node that connects or leaves. That does not end an open alarm, because other nodes
