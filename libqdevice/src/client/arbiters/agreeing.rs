@@ -15,6 +15,7 @@ use crate::client::call::context::Turn;
 use crate::client::call::timers::Timer;
 use crate::client::event::{Action, PROCESS_GROUP};
 use crate::client::guard::{Guard, Quorum};
+use crate::client::link::ServerLink;
 use crate::client::local::{Agreed, Local};
 use crate::wire::{Announcement, Relay};
 use std::collections::{BTreeMap, BTreeSet};
@@ -236,7 +237,12 @@ impl Agreeing {
 
     /// Handles the result of writing the agreement to disk. On success the agreement takes effect,
     /// and on failure the write is retried later.
-    pub(in crate::client) fn on_stored(&mut self, is_stored: bool) {
+    pub(in crate::client) fn on_stored(
+        &mut self,
+        is_stored: bool,
+        servers: &mut Servers,
+        turn: &mut Turn<'_>,
+    ) {
         let next = if is_stored {
             Store::Idle
         } else {
@@ -251,6 +257,11 @@ impl Agreeing {
         };
         self.cannot_store = !is_stored;
         if is_stored {
+            // The others have set the device up again while this node was off, and already get the
+            // vote. Their arbiter would withdraw it if this node told it of the previous one.
+            if self.agreed().on_servers && state.agreement.sets.is_empty() {
+                servers.each(turn, ServerLink::forget_last_server);
+            }
             // A takeover is abandoned if the old arbiters returned during the write. The next step
             // then stores the old agreement again.
             if !is_take_over || self.has_lost_arbiters() {

@@ -172,6 +172,10 @@ impl ServerLink {
         }
     }
 
+    pub(super) fn forget_last_server(&mut self, turn: &mut Turn<'_>) {
+        self.last_server.remember(ServerIdentity::Unknown, turn);
+    }
+
     /// Handles an event of the connection. Returns what may concern the rest of the node.
     pub(super) fn on_event(&mut self, event: Link, turn: &mut Turn<'_>) -> Option<News> {
         let run = if let Link::Received(Ok(Message::InitReply(reply))) = &event {

@@ -228,7 +228,7 @@ impl Node {
                 Event::HeuristicsRequested => _ = parts.heuristics.start_regular(turn),
                 Event::AgreementStored(is_stored) => {
                     if let Some(agreeing) = &mut parts.agreeing {
-                        agreeing.on_stored(is_stored);
+                        agreeing.on_stored(is_stored, &mut parts.servers, turn);
                     }
                 }
                 Event::TakeOver => parts.order_take_over(turn),

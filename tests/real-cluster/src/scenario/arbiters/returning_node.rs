@@ -26,6 +26,11 @@ pub(super) fn scenarios() -> Vec<Scenario> {
             only_ours(beside_last_node),
         ),
         Scenario::new(
+            "returning-before-arbiter",
+            "the same, but node 3 hears from node 1 before it reaches the new arbiter",
+            only_ours(before_arbiter),
+        ),
+        Scenario::new(
             "returning-old-file",
             "the same with the old corosync.conf on node 3: a lower config_version protects node 1, and otherwise a take-over restores its quorum",
             only_ours(with_old_file),
@@ -95,6 +100,21 @@ fn beside_last_node(stage: &Stage<'_>) -> Result<Outcome> {
         wait_for_status(cluster, 3, "has dropped its agreement", |status| {
             status["agreement"].is_null() && status["cast"]["vote"] == "ack"
         })?;
+        ensure_kept_quorum(cluster, began)
+    })
+}
+
+fn before_arbiter(stage: &Stage<'_>) -> Result<Outcome> {
+    stage.with_cluster(three_nodes(OLD, 1), |cluster, _| {
+        let mut arbiters = Arbiters::start(cluster, 2)?;
+        let began = set_up_again(cluster, &mut arbiters)?;
+        arbiters.cut(cluster, 3, NEW)?;
+        cluster.start_node(3)?;
+        wait_for_status(cluster, 3, "has dropped its agreement", |status| {
+            status["agreement"].is_null() && status["membership"][1] == 3
+        })?;
+        cluster.heal()?;
+        wait_for_service(cluster, &[1, 3])?;
         ensure_kept_quorum(cluster, began)
     })
 }
