@@ -36,7 +36,7 @@ struct Entry {
     /// Whether the nodes know this server as one without an identity, because they first met it
     /// with `-s off`.
     is_anonymous: bool,
-    /// Last admission of each node id, oldest first. See [`Origin::is_usurped_by`] for an exception.
+    /// Last admission of each node id, oldest first, except for [usurpers](Origin::is_usurped_by).
     #[serde(skip_serializing_if = "Vec::is_empty")]
     nodes: Vec<Origin>,
 }
@@ -134,9 +134,9 @@ impl Registry {
         if !is_verified && config.verifies() && entry.is_some_and(|entry| entry.requires_tls) {
             return Err(Refusal::ClusterRequiresTls);
         }
-        let (Some(own), false) = (candidate.ring_addresses(), is_real) else {
+        if is_real || candidate.ring_addresses().is_none() {
             return Ok(());
-        };
+        }
         // The statements of unverified clients count only where nobody has a certificate.
         let needs_certificate = is_verified || cluster.is_some_and(Cluster::is_verified);
         let mut places = sessions(cluster)
@@ -145,21 +145,25 @@ impl Registry {
             .filter(|place| place.ring_addresses.is_some())
             .peekable();
         if places.peek().is_some() {
-            if places.all(|place| place.is_foreign_to(candidate.place())) {
+            // While a cluster moves, its last nodes at the old addresses have no use for the vote.
+            let has_moved = |place: Place<'_>| {
+                place.shares_name(candidate.place()) && cluster.is_some_and(Cluster::lacks_quorum)
+            };
+            if places.all(|place| place.is_foreign_to(candidate.place()) && !has_moved(place)) {
                 return Err(Refusal::OtherAddresses);
             }
             return Ok(());
         }
         let is_stranger = entry.is_some_and(|entry| {
-            let mut hosts = entry.nodes.iter().map(|node| node.host);
             let known = Place {
-                host: hosts.find(|host| own.contains(*host)),
+                host: None,
                 ring_addresses: Some(&entry.addresses),
             };
             // With the same host names, this may be the cluster itself at new addresses. It only
-            // gives way to the known ones while it could not get the vote anyway.
+            // gives way while it could not get the vote anyway, unless that vote is its own.
+            let has_same_host = last.is_some_and(|last| Some(last.host) == candidate.place().host);
             let may_wait = !known.shares_name(candidate.place())
-                || guards.may_have_grant(now, name, candidate.heartbeat);
+                || !has_same_host && guards.may_have_grant(now, name, candidate.heartbeat);
             (entry.is_verified || !is_verified)
                 && known.is_foreign_to(candidate.place())
                 && may_wait

@@ -8,7 +8,7 @@ use crate::invariants::{Checked, Rule, broken};
 use crate::plan::FaultKind;
 use crate::program::ServerProgram;
 use crate::world::World;
-use libqdevice::base::{NodeId, RingAddresses, RingId, TlsSupport};
+use libqdevice::base::{NodeId, Quorate, RingAddresses, RingId, TlsSupport};
 use libqdevice::server::{Action, Cause, Event, Notice, PeerId};
 use libqdevice::wire::{Message, NodeListKind, Relay, ReplyErrorCode};
 use std::collections::{BTreeMap, BTreeSet};
@@ -65,6 +65,7 @@ pub(crate) struct Client {
     pub(crate) ring: RingId,
     pub(crate) members: Vec<NodeId>,
     pub(crate) lists: RingAddresses,
+    quorate: Option<Quorate>,
 }
 
 /// A fact that a server stores on its disk.
@@ -169,6 +170,13 @@ impl Owners {
     /// certificates.
     fn objection(&self, namesake: &Client, verifies: bool, now: u64) -> Option<&'static str> {
         let is_equal = |real: &Client| real.is_ours && real.is_verified == namesake.is_verified;
+        // To the server, this looks like a cluster that has moved most of its nodes.
+        let may_have_moved = self
+            .real_nodes()
+            .all(|real| real.quorate == Some(Quorate::No))
+            && self
+                .real_nodes()
+                .any(|real| real.lists.shares_name(&namesake.lists));
         let has_known_name = |list: &RingAddresses| list.shares_name(&namesake.lists);
         let has_precedence = self.knows_addresses.is_surely(true)
             && !self.admitted_lists.iter().any(has_known_name)
@@ -185,7 +193,7 @@ impl Owners {
             Some("a verified node is connected")
         } else if !namesake.is_verified && verifies && self.requires_tls.is_surely(true) {
             Some("the cluster requires TLS")
-        } else if is_foreign && self.real_nodes().any(is_equal) {
+        } else if is_foreign && self.real_nodes().any(is_equal) && !may_have_moved {
             Some("a node with other ring addresses is connected")
         } else if is_foreign && has_precedence {
             Some("the real nodes have had no time to return")
@@ -261,6 +269,9 @@ impl World {
                 client.members = list.nodes.ids().collect();
             }
             _ => {}
+        }
+        if let Message::NodeList(list) = message {
+            client.quorate = list.quorate.or(client.quorate);
         }
         let Some(profile) = profile else {
             return;

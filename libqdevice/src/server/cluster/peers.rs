@@ -2,7 +2,7 @@
 //! nodes report about corosync's ring.
 
 use super::{Candidate, Cluster, Session};
-use crate::base::{Algorithm, NodeId, RingId};
+use crate::base::{Algorithm, NodeId, Quorate, RingId};
 use crate::server::Refusal;
 use crate::vote::Member;
 
@@ -84,6 +84,12 @@ impl Cluster {
             && self.has_same_rules(candidate)
             && !self.relay.has_process(candidate.node, candidate.init)
             && vouchers.any(|voucher| voucher.peer < holder.peer && prefers_candidate(voucher))
+    }
+
+    /// Whether all connected nodes have reported that they are not quorate.
+    pub(in crate::server) fn lacks_quorum(&self) -> bool {
+        let mut members = self.members.values();
+        members.all(|member| member.quorate == Some(Quorate::No))
     }
 
     fn has_same_rules(&self, candidate: &Candidate<'_>) -> bool {

@@ -3,9 +3,9 @@
 use super::clients::Outcome::{Admitted, ClosedSilently, Refused};
 use super::clients::*;
 use super::*;
-use crate::base::Algorithm;
+use crate::base::{Algorithm, NodeList, Quorate};
 use crate::report::{ClusterAddresses, Moment, RefusedCopy};
-use crate::wire::{PreInit, ReplyErrorCode};
+use crate::wire::{NodeListKind, NodeListReport, PreInit, ReplyErrorCode};
 
 const NO_CERTIFICATE: Outcome = Refused(ReplyErrorCode::CertificateInUse);
 const DUPLICATE: Outcome = Refused(ReplyErrorCode::DuplicateNodeId);
@@ -180,7 +180,8 @@ fn copy_with_loopback_address_is_refused() {
 
 #[test]
 fn same_names_wait_only_for_known_grants() {
-    let [real, moved] = [NAMED, NAMED_COPY].map(|list| ours(TlsSupport::Required, list));
+    let real = ours(TlsSupport::Required, NAMED);
+    let moved = ours(TlsSupport::Required, NAMED_COPY).from(OTHER_HOST);
     let mut bench = server();
     real.join(&mut bench, 1, 1, &[1]);
     leave(&mut bench, 1);
@@ -203,9 +204,28 @@ fn same_names_wait_only_for_known_grants() {
 }
 
 #[test]
+fn moved_nodes_join_the_last_one_without_quorum() {
+    for (list, quorate, outcome) in [
+        (NAMED_COPY, Quorate::No, Admitted),
+        (NAMED_COPY, Quorate::Yes, OTHER_ADDRESSES),
+        (COPY, Quorate::No, OTHER_ADDRESSES),
+    ] {
+        let mut bench = server();
+        ours(TlsSupport::Required, NAMED).join(&mut bench, 1, 1, &[1]);
+        let report = NodeListReport {
+            quorate: Some(quorate),
+            ..NodeListReport::new(9, NodeListKind::Quorum, NodeList::of_ids([1]))
+        };
+        bench.send(1, Message::NodeList(report));
+        let moved = ours(TlsSupport::Required, list).from(OTHER_HOST);
+        assert_eq!(moved.in_ring(OTHER_RING).connect(&mut bench, 2, 2), outcome);
+    }
+}
+
+#[test]
 fn node_behind_nat_returns_after_its_peer() {
-    // The server may be in the network of node 1, or outside both.
-    for host in ["10.0.0.1", "203.0.113.1"] {
+    // The server may be in the network of node 1, outside both, or in a third one.
+    for host in ["10.0.0.1", "203.0.113.1", OTHER_HOST] {
         let first = ours(TlsSupport::Required, "10.0.0.1 203.0.113.2 n1 n2").from(host);
         let second = ours(TlsSupport::Required, "10.9.0.2 203.0.113.1 n1 n2").from("203.0.113.2");
         let mut bench = beside(first, second);
