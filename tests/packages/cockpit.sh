@@ -9,7 +9,7 @@ set -u
 cockpit_of_debian_12() { cockpit_trial bookworm; }
 cockpit_of_debian_13() { cockpit_trial trixie; }
 
-password=trial-password
+password='trial-password'
 
 cockpit_trial() { # SUITE
     local commands=0 token root=$roots/$1-cockpit-root

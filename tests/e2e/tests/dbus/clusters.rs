@@ -91,7 +91,7 @@ impl Clusters {
         });
     }
 
-    /// Sets the nodes that do not report their partition, neither a new one nor on a new connection.
+    /// Sets the nodes that do not report their partition, even on a new connection.
     pub(crate) fn delay(&self, name: &str, nodes: &[u32]) {
         self.layouts[name].send_modify(|layout| layout.late = nodes.to_vec());
     }

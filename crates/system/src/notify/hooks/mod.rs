@@ -101,6 +101,7 @@ impl HookControl {
     }
 
     /// Waits for the result of a mail. Never completes if none is on its way. Cancel safe.
+    #[expect(clippy::missing_panics_doc, reason = "the channel cannot close")]
     pub async fn delivery(&mut self) -> Receipt {
         self.receipts.recv().await.expect("self has a sender")
     }
