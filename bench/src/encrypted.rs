@@ -24,8 +24,12 @@ pub(crate) fn storm(
     figures: &mut Figures,
 ) -> Result<()> {
     let server = Server::with_tls(program, keys)?;
+    // The server loads the same library as this program.
+    let version = openssl::version::number();
+    let (major, minor) = (version >> 28, (version >> 20) & 0xff);
     let mut note = |name: &str, value| {
-        figures.add(&format!("TLS: {name}"), clients, program.name, value);
+        let name = format!("TLS with OpenSSL {major}.{minor}: {name}");
+        figures.add(&name, clients, program.name, value);
     };
     note("CPU to start (ms)", server.cpu()? * 1e3);
     measure(&server, clients, keys, OnLoss::Wait, &mut note)

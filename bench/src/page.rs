@@ -8,16 +8,35 @@ use std::fs;
 use std::path::Path;
 
 /// Text, figure and number of clients of each result.
-const RESULTS: [(&str, &str, u64); 8] = [
+const RESULTS: [(&str, &str, u64); 11] = [
     (
-        "With TLS, time until 2,000 nodes are admitted (s)",
-        TLS_STORM,
+        "With TLS on Debian 12, time until 2,000 nodes are admitted (s)",
+        "TLS with OpenSSL 3.0: time to the last admission (s)",
         2000,
     ),
-    ("With TLS, CPU time for each of them (ms)", TLS_CPU, 2000),
     (
-        "With TLS, memory for each of them (KiB)",
-        "TLS: memory per client (KiB)",
+        "With TLS on Debian 12, CPU time for each node (ms)",
+        "TLS with OpenSSL 3.0: CPU per admitted node (ms)",
+        2000,
+    ),
+    (
+        "With TLS on Debian 12, memory for each node (KiB)",
+        "TLS with OpenSSL 3.0: memory per client (KiB)",
+        2000,
+    ),
+    (
+        "With TLS on Debian 13, time until 2,000 nodes are admitted (s)",
+        "TLS with OpenSSL 3.5: time to the last admission (s)",
+        2000,
+    ),
+    (
+        "With TLS on Debian 13, CPU time for each node (ms)",
+        "TLS with OpenSSL 3.5: CPU per admitted node (ms)",
+        2000,
+    ),
+    (
+        "With TLS on Debian 13, memory for each node (KiB)",
+        "TLS with OpenSSL 3.5: memory per client (KiB)",
         2000,
     ),
     (
@@ -48,9 +67,27 @@ const RESULTS: [(&str, &str, u64); 8] = [
 ];
 
 /// Text, figure and numbers of clients of each cost that is compared with other servers.
-const RATIOS: [(&str, &str, &[u64]); 6] = [
-    ("Time until all are admitted with TLS", TLS_STORM, &[2000]),
-    ("CPU time per connecting node with TLS", TLS_CPU, &[2000]),
+const RATIOS: [(&str, &str, &[u64]); 8] = [
+    (
+        "Time until all are admitted with TLS on Debian 12",
+        "TLS with OpenSSL 3.0: time to the last admission (s)",
+        &[2000],
+    ),
+    (
+        "Time until all are admitted with TLS on Debian 13",
+        "TLS with OpenSSL 3.5: time to the last admission (s)",
+        &[2000],
+    ),
+    (
+        "CPU time per connecting node with TLS on Debian 12",
+        "TLS with OpenSSL 3.0: CPU per admitted node (ms)",
+        &[2000],
+    ),
+    (
+        "CPU time per connecting node with TLS on Debian 13",
+        "TLS with OpenSSL 3.5: CPU per admitted node (ms)",
+        &[2000],
+    ),
     (
         "CPU time per connecting node",
         "storm: CPU per client (us)",
@@ -59,14 +96,11 @@ const RATIOS: [(&str, &str, &[u64]); 6] = [
     ("CPU time per heartbeat", HEARTBEATS, SIZES),
     ("Memory per node", "storm: memory per client (KiB)", SIZES),
     (
-        "CPU time to start with TLS",
-        "TLS: CPU to start (ms)",
+        "CPU time to start with TLS on Debian 12",
+        "TLS with OpenSSL 3.0: CPU to start (ms)",
         &[2000],
     ),
 ];
-
-const TLS_STORM: &str = "TLS: time to the last admission (s)";
-const TLS_CPU: &str = "TLS: CPU per admitted node (ms)";
 
 const SIZES: &[u64] = &[100, 2000, 10_000];
 

@@ -104,6 +104,8 @@ impl Server {
             .args(["-f", "-l", "127.0.0.1", "-p", &port.to_string(), "-S", &all])
             .args(options)
             .env("NOTIFY_SOCKET", file("notify"))
+            // The host's configuration could exclude X25519, the only group that the clients offer.
+            .env("OPENSSL_CONF", "/dev/null")
             .envs(bus.map(|bus| ("DBUS_SYSTEM_BUS_ADDRESS", bus.address())))
             .stdin(Stdio::null())
             .stderr(fs::File::create(file("log"))?);
