@@ -53,6 +53,27 @@ struct Origin {
 }
 
 impl Entry {
+    fn origin(&self, node: NodeId) -> Option<&Origin> {
+        self.nodes.iter().find(|origin| origin.id == node)
+    }
+
+    /// Whether a client must give the nodes at the known addresses time to return.
+    ///
+    /// With the same host names, it may be the cluster itself at new addresses. It then only waits
+    /// while it could not get the vote anyway, unless the outstanding grant is its own.
+    fn has_precedence(&self, candidate: &Candidate<'_>, may_have_grant: bool) -> bool {
+        let place = candidate.place();
+        let known = Place {
+            host: None,
+            ring_addresses: Some(&self.addresses),
+        };
+        let last = self.origin(candidate.node);
+        let is_same_host = last.is_some_and(|last| Some(last.host) == place.host);
+        (self.is_verified || !candidate.is_verified())
+            && known.is_foreign_to(place)
+            && (!known.shares_name(place) || may_have_grant && !is_same_host)
+    }
+
     fn set_origin(&mut self, origin: Origin) {
         self.nodes.retain(|one| one.id != origin.id);
         if self.nodes.len() >= MAX_NODES {
@@ -120,7 +141,7 @@ impl Registry {
     ) -> Result<(), Refusal> {
         let is_verified = candidate.is_verified();
         let entry = self.entries.get(name);
-        let last = entry.and_then(|it| it.nodes.iter().find(|one| one.id == candidate.node));
+        let last = entry.and_then(|entry| entry.origin(candidate.node));
         let is_real = cluster.is_some_and(|cluster| is_ring_member(cluster, candidate, last));
         if let (false, Some(cluster)) = (is_verified, cluster) {
             // In a split, no node can vouch for one that works without a certificate.
@@ -154,21 +175,8 @@ impl Registry {
             }
             return Ok(());
         }
-        let is_stranger = entry.is_some_and(|entry| {
-            let known = Place {
-                host: None,
-                ring_addresses: Some(&entry.addresses),
-            };
-            // With the same host names, this may be the cluster itself at new addresses. It only
-            // gives way while it could not get the vote anyway, unless that vote is its own.
-            let has_same_host = last.is_some_and(|last| Some(last.host) == candidate.place().host);
-            let may_wait = !known.shares_name(candidate.place())
-                || !has_same_host && guards.may_have_grant(now, name, candidate.heartbeat);
-            (entry.is_verified || !is_verified)
-                && known.is_foreign_to(candidate.place())
-                && may_wait
-        });
-        if is_stranger {
+        let may_have_grant = guards.may_have_grant(now, name, candidate.heartbeat);
+        if entry.is_some_and(|entry| entry.has_precedence(candidate, may_have_grant)) {
             // The wait begins with this attempt, because an outage of the server's network keeps a
             // copy away for just as long as the original.
             let since = *self.challenged_at.entry(name.clone()).or_insert(now);
