@@ -116,6 +116,7 @@ impl<'a> MissedCluster<'a> {
     derive(schemars::JsonSchema),
     schemars(rename = "ClusterSummary")
 )]
+#[expect(clippy::struct_excessive_bools, reason = "independent facts")]
 struct Cluster<'a> {
     name: &'a str,
     algorithm: Algorithm,

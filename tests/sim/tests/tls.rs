@@ -177,7 +177,7 @@ fn with_same_names(steps: &[Step]) -> Plan {
         (
             0,
             FOR_GOOD,
-            FaultKind::EditNode(node, NodeEdit::Spell(Spelling::ShortName)),
+            EditNode(node, NodeEdit::Spell(Spelling::ShortName)),
         )
     };
     let reload = |node| (1, 1, FaultKind::Reload(node));

@@ -138,8 +138,8 @@ fn compare_node(browser: &mut Browser, access: Access, fact: &str) {
                 };
                 format!("{}:{}, {not}connected", text(&one["host"]), one["port"])
             };
-            let states: Vec<String> = arbiters.iter().map(state).collect();
-            tests.push(has_texts("#facts div:nth-last-child(n + 3) dd", &states));
+            let links: Vec<String> = arbiters.iter().map(state).collect();
+            tests.push(has_texts("#facts div:nth-last-child(n + 3) dd", &links));
             if is_running {
                 let cause = &json_of("qdevice-tool", &["-s"])["health"]["text"];
                 let only = "[...findings.children].map(it => it.firstChild.textContent).join()";

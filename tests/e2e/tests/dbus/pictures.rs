@@ -130,12 +130,14 @@ fn of_the_server() {
     clusters.split("web", &[&[1, 2, 3, 5]]);
     browser.until("document.querySelectorAll('#clusters .rank2').length === 2");
     browser.until("document.querySelectorAll('#clusters .rank3').length === 1");
+    browser.click("#clusters [data-key=prod-west]", 1);
     browser.until("document.getElementById('why').textContent.includes('tie-breaker')");
     browser.until("document.getElementById('problems').children.length === 0");
     save(&mut browser, "split", WIDE);
     style(&mut browser, "dark");
     save(&mut browser, "dark", WIDE);
     style(&mut browser, "light");
+    browser.click("#back", 1);
     save(&mut browser, "phone-list", PHONE);
     browser.run("location.hash = '#/?cluster=prod-west'");
     save(&mut browser, "phone", PHONE);
