@@ -150,7 +150,7 @@ fn of_the_server() {
     browser.press("Tab");
     browser.press("ArrowRight");
     browser.until("document.getElementById('why').textContent.startsWith('db2 and db3 would')");
-    browser.until_shown("#history", "the cluster split into");
+    browser.until_shown("#history", "gets the vote");
     save(&mut browser, "what-if", WIDE);
 
     let Some(many) = env::var_os("COCKPIT_CLUSTERS") else {
