@@ -96,6 +96,8 @@ impl Suite {
         }
         let listed = match (pairing.qdevice, pairing.qnetd) {
             _ if scenario.name.starts_with("benchmark-") => return None,
+            // The stage `compare` runs it, because it needs the programs of the latest release.
+            _ if scenario.name == "ring-update" => return None,
             (Side::Ours, Side::Ours) if scenario.by_name_only => return Some(Self::Long),
             (Side::Ours, Side::Ours) => return Some(Self::Usual),
             (Side::C, Side::C) => return None,
