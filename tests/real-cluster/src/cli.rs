@@ -428,7 +428,15 @@ mod tests {
         let ours = Pairing::WITH_OURS[0];
         wanted.extend(scenario::all().into_iter().map(|one| (one.name, ours)));
         let benchmarks = runs("--pairing ours-ours --scenario benchmark-");
-        assert_eq!(&wanted - &covered, benchmarks);
+        // The stage `compare` runs this one, because it needs the programs of the latest release.
+        let update = runs("--pairing ours-ours --scenario ring-update --exact");
+        assert_eq!(&wanted - &covered, &benchmarks | &update);
+    }
+
+    #[test]
+    fn stage_compare_runs_the_rolling_update() {
+        let campaigns = include_str!("../../long/tests/long/campaigns.rs");
+        assert!(campaigns.contains("--scenario ring-update --pairing ours-ours"));
     }
 
     #[test]
