@@ -1,6 +1,7 @@
 //! Tests of the messages of whole clusters. The scenarios `alarms-…` run the main cases with real
 //! daemons.
 
+mod copies;
 mod histories;
 mod mail;
 mod mailbox;

@@ -30,6 +30,10 @@ pub(super) fn is_true(subject: &str, host: usize, sights: [Option<Sight>; 2]) ->
     if claim.contains(" keep") || claim == "no longer monitored" {
         return true;
     }
+    // The nodes do not see a copy of their cluster.
+    if claim.contains("second cluster") {
+        return host == ARBITER;
+    }
     let says = |phrases: &[&str]| phrases.iter().any(|phrase| claim.contains(phrase));
     let node = usize::from(claim.starts_with("n2"));
     let is_claim_true = if says(&["lost all nodes", "quorum device cleanly"]) {

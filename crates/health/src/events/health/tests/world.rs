@@ -9,7 +9,9 @@ use super::truth::is_true;
 use crate::events::{ClusterHealth, Event, EventKind, NodeHealth, Source, Troubles};
 use libqdevice::base::{Algorithm, ClusterName, NodeName, Protection, TieBreaker, Time, Vote};
 use libqdevice::client::{LinkFault, Notice, Reason};
-use libqdevice::report::{ApartNode, ClusterReport, ConnectionState, Counts, DeviceReport, Moment};
+use libqdevice::report::{
+    ApartNode, ClusterReport, ConnectionState, Counts, DeviceReport, Moment, RefusedCopy,
+};
 use serde_json::{Value, from_value, json};
 use std::mem::{replace, take};
 use std::sync::LazyLock;
@@ -29,6 +31,8 @@ pub(super) struct World {
     pub(super) winner: usize,
     nodes: [Node; 2],
     pub(super) server: ClusterHealth,
+    /// A second cluster with the same name and certificate, which the arbiter refuses.
+    pub(super) copy: Option<RefusedCopy>,
     /// Last report of each connected node.
     sessions: [Option<Sight>; 2],
     /// The reports of a second earlier, because the arbiter collects them for that long before it
@@ -56,6 +60,7 @@ impl World {
             winner: N1,
             nodes: Default::default(),
             server: ClusterHealth::default(),
+            copy: None,
             sessions: [None; 2],
             earlier_sessions: [None; 2],
             mailboxes: [Source::Qdevice, Source::Qdevice, Source::Qnetd].map(Mailbox::new),
@@ -318,7 +323,11 @@ impl World {
         }
         let (sessions, mailbox) = (self.sessions, &mut self.mailboxes[ARBITER]);
         let views = [sessions, replace(&mut self.earlier_sessions, sessions)];
-        let troubles = || self.server.troubles(now, move |_| cluster_report(sessions));
+        let copy = self.copy.as_ref();
+        let troubles = || {
+            self.server
+                .troubles(now, move |_| cluster_report(sessions, copy))
+        };
         if let Some(subject) = mailbox.send(now, &troubles) {
             let is_true = |view: &_| is_true(&subject, ARBITER, *view);
             assert!(views.iter().any(is_true), "{now:?}, {views:?}: {subject}");
@@ -346,7 +355,7 @@ impl World {
         let now = self.now();
         let event = self
             .server
-            .check_next(now, |_| cluster_report(self.sessions));
+            .check_next(now, |_| cluster_report(self.sessions, self.copy.as_ref()));
         assert!(self.server.next_deadline().is_none_or(|at| at > now));
         self.publish(ARBITER, event);
     }
@@ -416,8 +425,12 @@ pub(super) static HEALTHY_CLUSTER: LazyLock<ClusterReport> = LazyLock::new(|| {
     from_value(report).unwrap()
 });
 
-fn cluster_report(sessions: [Option<Sight>; 2]) -> Option<ClusterReport> {
+fn cluster_report(
+    sessions: [Option<Sight>; 2],
+    copy: Option<&RefusedCopy>,
+) -> Option<ClusterReport> {
     let mut report = HEALTHY_CLUSTER.clone();
+    report.refused_copy = copy.cloned();
     for (index, mut node) in take(&mut report.nodes).into_iter().enumerate() {
         if let Some(sight) = sessions[index] {
             node.membership = sight.membership(index);
