@@ -12,7 +12,7 @@ updates:
     directory: /
     schedule:
       interval: monthly
-    # The requirements in Cargo.toml are chosen for Rust 1.85 and for the crates of distributions.
+    # The requirements in Cargo.toml are chosen for Rust 1.87 and for the crates of distributions.
     versioning-strategy: lockfile-only
     allow:
       - dependency-type: all

@@ -61,7 +61,7 @@ clone_with_dnf() {
     ssh_access
     gets_project node1
     check "the distribution has an old Rust" gets_distribution 1.84.1
-    refuses node1 '(git clone -q /root/project /tmp/clone && /tmp/clone/dist/build-rpm)' 'needs Rust 1.85 or newer. Fix: '
+    refuses node1 '(git clone -q /root/project /tmp/clone && /tmp/clone/dist/build-rpm)' 'needs Rust 1.87 or newer. Fix: '
     check "and then a newer one" gets_distribution 1.88.0
     # The firewall must not filter the switch, which is a bridge of the server.
     on server 'sysctl -q -e net.bridge.bridge-nf-call-iptables=0'
@@ -136,7 +136,7 @@ machine_with() { # PACKAGE
     check "the machine has $1" online server "apt-get update && apt-get install -y --no-install-recommends git $1 &&
         git clone /root/project /root/give/clone"
     online server "$build" >"$work/output" 2>&1
-    check "the last line asks for a newer Rust" sh -c 'tail -n 1 "$0" | tee /dev/stderr | grep "needs Rust 1.85"' "$work/output"
+    check "the last line asks for a newer Rust" sh -c 'tail -n 1 "$0" | tee /dev/stderr | grep "needs Rust 1.87"' "$work/output"
 }
 
 playbook='ansible-playbook -i INVENTORY -e cluster_name=trial -e qnetd=server -e qnetd_address=10.0.0.1 qdevice.yml'
