@@ -28,7 +28,7 @@ pub(crate) fn check(root: &Path) -> Outcome {
 /// Returns the start of a command that runs a program of that Rust.
 fn toolchain(folder: &Path) -> Result<Vec<OsString>, String> {
     if succeeds("micromamba", &["--version"]) {
-        let prefix = folder.join("toolchain");
+        let prefix = folder.join(format!("toolchain-{VERSION}"));
         if !prefix.join("bin/rustc").exists() {
             let mut create = Command::new("micromamba");
             create.args(["create", "--yes", "--quiet", "--channel", "conda-forge"]);
