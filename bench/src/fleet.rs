@@ -66,7 +66,7 @@ impl Fleet {
     /// Creates clusters without connecting them.
     pub(crate) fn new(address: SocketAddr, clusters: usize, on_loss: OnLoss) -> Result<Self> {
         let member = |index: usize| {
-            let node = if index % 2 == 0 { 1 } else { 2 };
+            let node = if index.is_multiple_of(2) { 1 } else { 2 };
             Member::new(index / 2, node, source(index))
         };
         Ok(Self {

@@ -76,7 +76,7 @@ impl TlsClient {
         let name = ServerName::from(server.ip());
         let stream = self.connector.connect(name, stream).await;
         let mut connection = Framed::new(stream.context("handshake")?, LIMIT);
-        let node = if self.index % 2 == 0 { 1 } else { 2 };
+        let node = if self.index.is_multiple_of(2) { 1 } else { 2 };
         let reply = ask(&mut connection, &member::init(3, node)).await?;
         let is_admitted = matches!(&reply, Message::InitReply(init) if init.error == Some(0));
         ensure!(is_admitted, "rejected by the server: {reply:?}");

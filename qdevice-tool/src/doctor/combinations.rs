@@ -26,7 +26,7 @@ pub(crate) fn check(config: &ClientConfig) -> Option<Finding> {
              To tolerate more failures, use three arbiters (see several-arbiters.md in the manual)",
         ));
     }
-    if nodes % 2 == 0 || config.strategy.algorithm() != Algorithm::FfSplit {
+    if nodes.is_multiple_of(2) || config.strategy.algorithm() != Algorithm::FfSplit {
         return None;
     }
     Some(Finding::warning(

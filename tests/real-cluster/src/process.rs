@@ -42,7 +42,7 @@ pub fn finish(command: &mut Command, limit: Duration) -> Result<Finished> {
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
         .spawn()
-        .with_context(|| format!("cannot start {:?}", command.get_program()))?;
+        .with_context(|| format!("cannot start {}", command.get_program().display()))?;
     let stdout = collect(child.stdout.take().context("no pipe")?);
     let stderr = collect(child.stderr.take().context("no pipe")?);
     let ended = wait_for_exit(&handle(&child)?, limit);

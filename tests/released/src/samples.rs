@@ -88,7 +88,7 @@ impl Schema {
         for (name, field) in rule["properties"].as_object().into_iter().flatten() {
             if is_required(rule, name) {
                 object.insert(name.clone(), self.sample(field, turn));
-            } else if turn % 2 == 0 {
+            } else if turn.is_multiple_of(2) {
                 object.insert(name.clone(), self.sample(field, turn / 2));
             }
         }

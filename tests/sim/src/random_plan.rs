@@ -33,7 +33,7 @@ impl Plan {
             Algorithm::Test | Algorithm::FfSplit | Algorithm::Lms => 3 + rng.index(3),
         };
         let mut plan = Self::quiet(seed, algorithm, nodes);
-        if seed % 3 == 0 {
+        if seed.is_multiple_of(3) {
             plan.settings = SHORT_HEARTBEAT.into();
         }
         plan.tie_breaker = match rng.below(4) {
@@ -183,7 +183,7 @@ impl Plan {
         plan.wait_for_all = rng.chance(50);
         plan.latency = (1, rng.between(1, 60));
         plan.longest_outage = OUTAGE;
-        if seed % 3 == 0 {
+        if seed.is_multiple_of(3) {
             (plan.settings, plan.longest_outage) = (SHORT_HEARTBEAT.into(), SHORT_OUTAGE);
         }
         plan.faults_end = 60_000;
@@ -199,7 +199,7 @@ impl Plan {
         };
         // Without `wait_for_all`, the quorum returns with the server.
         // The lease of the short heartbeat does not outlast a restart of the server.
-        let is_within_lease = kind == FaultKind::RestartServer && seed % 3 != 0;
+        let is_within_lease = kind == FaultKind::RestartServer && !seed.is_multiple_of(3);
         // With lms, a new daemon that is alone in a forming ring withdraws the vote (V17).
         let is_alone_with_lms = algorithm == Algorithm::Lms && nodes == 2;
         let is_kill = matches!(kind, FaultKind::KillDevice(_)) && !is_alone_with_lms;

@@ -150,7 +150,7 @@ impl Conf {
     ) -> (Options, Option<Conflict>) {
         let two_node = self.two_node && !(self.device.is_some() && is_registered);
         let wait_for_all = start.wait_for_all.unwrap_or(two_node);
-        let can_break_ties = wait_for_all || self.node_votes() % 2 == 0;
+        let can_break_ties = wait_for_all || self.node_votes().is_multiple_of(2);
         let options = Options {
             two_node: two_node && start.auto_tie_breaker.is_none(),
             wait_for_all,
