@@ -24,7 +24,7 @@ fn set_servers(world: &mut World, delivery: Delivery) {
     }
 }
 
-fn last_record(world: &World, host: usize) -> Value {
+pub(super) fn last_record(world: &World, host: usize) -> Value {
     records(world.mailboxes[host].mails.last().unwrap()).remove(0)
 }
 
@@ -455,26 +455,14 @@ fn certificate_warning_is_paced_like_a_reminder() {
 
 #[test]
 fn rejection_needs_a_missing_node() {
-    let reject = |world: &mut World, times| {
-        for _ in 0..times {
-            world.note(
-                N1,
-                EventKind::ClientRejected {
-                    address: "a".into(),
-                },
-                Some("tls-failed"),
-            );
-            world.run(30);
-        }
-    };
     let mut world = World::healthy();
-    reject(&mut world, 5);
+    world.reject(N1, "tls-failed", 5);
     assert_eq!(world.mails(), NONE);
     world.is_cut = [true, true, false];
     world.run(60);
-    reject(&mut world, 2);
+    world.reject(N1, "tls-failed", 2);
     assert_eq!(world.mails()[ARBITER], "gone cluster-lost");
-    reject(&mut world, 1);
+    world.reject(N1, "tls-failed", 1);
     assert_eq!(last_record(&world, ARBITER)["reason"], "client-rejected");
     assert!(world.server.lost(world.now(), world.wall())[0].rejected);
     world.is_cut = [false; 3];
@@ -517,16 +505,7 @@ fn rejection_ends_although_a_node_stays_down() {
         world.shut_down(N2);
         world.run(20);
         world.is_cut[N1] = true;
-        for _ in 0..5 {
-            world.note(
-                N1,
-                EventKind::ClientRejected {
-                    address: "a".into(),
-                },
-                Some("revoked"),
-            );
-            world.run(30);
-        }
+        world.reject(N1, "revoked", 5);
         assert_eq!(last_record(&world, ARBITER)["reason"], "client-rejected");
         world.is_cut[N1] = !reconnects;
         world.run(330);
@@ -544,12 +523,7 @@ fn rejection_outlasts_return_of_other_node() {
     let mut world = World::healthy();
     world.is_cut = [true, true, false];
     world.run(60);
-    for _ in 0..3 {
-        let address = "a".into();
-        let kind = EventKind::ClientRejected { address };
-        world.note(N2, kind, Some("tls-failed"));
-        world.run(30);
-    }
+    world.reject(N2, "tls-failed", 3);
     let is_open = |world: &World| {
         let record = last_record(world, ARBITER);
         let problems = record["problems"].as_array().unwrap();
@@ -567,15 +541,7 @@ fn node_that_is_off_is_not_called_rejected() {
     let mut world = World::healthy();
     world.is_off[N2] = true;
     world.run(30);
-    for _ in 0..5 {
-        let address = "a".into();
-        world.note(
-            N2,
-            EventKind::ClientRejected { address },
-            Some("tls-failed"),
-        );
-        world.run(30);
-    }
+    world.reject(N2, "tls-failed", 5);
     assert_eq!(world.mails()[ARBITER], MISSING);
 }
 

@@ -254,6 +254,15 @@ impl World {
         self.server.note(self.now(), &event);
     }
 
+    /// Rejects a client of a node `times` times, once every 30 s.
+    pub(super) fn reject(&mut self, node: usize, reason: &'static str, times: usize) {
+        for _ in 0..times {
+            let address = "a".into();
+            self.note(node, EventKind::ClientRejected { address }, Some(reason));
+            self.run(30);
+        }
+    }
+
     fn sight(&self, node: usize) -> Sight {
         let links = [self.links[N1].0, self.links[N2].0, self.links[RING].0];
         let loses_split = node != self.winner && !links[RING];
