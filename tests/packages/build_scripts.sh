@@ -123,6 +123,11 @@ beside_other_rust() {
 
     say "dist/build-deb beside the cargo of Debian 12"
     server_root=$small_root machine_with cargo || return
+    # Only the security updates have a cargo-web that is new enough.
+    says 'Fix: install it from https://rustup.rs'
+    "$dist/sources" bookworm | on server 'cat >/etc/apt/sources.list'
+    online server "$build" >"$work/output" 2>&1
+    says 'Fix: apt install cargo-web rustc-web'
     check "the proposed command works" online server "$(tail -n 1 "$work/output" | sed 's/.*Fix: //') -y --no-install-recommends"
     # dpkg now reports an old OpenSSL, and the build ends before it compiles.
     on server 'sed -i "/^Package: libssl3$/,/^$/s/^Version: .*/&~old/" /var/lib/dpkg/status; ln -s /bin/false /usr/local/bin/dpkg-buildpackage'
