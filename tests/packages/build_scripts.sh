@@ -126,6 +126,7 @@ beside_other_rust() {
     # Only the security updates have a cargo-web that is new enough.
     says 'Fix: install it from https://rustup.rs'
     "$dist/sources" bookworm | on server 'cat >/etc/apt/sources.list'
+    check "the machine gets the security updates" online server 'apt-get update && apt-get -y upgrade'
     online server "$build" >"$work/output" 2>&1
     says 'Fix: apt install cargo-web rustc-web'
     check "the proposed command works" online server "$(tail -n 1 "$work/output" | sed 's/.*Fix: //') -y --no-install-recommends"
