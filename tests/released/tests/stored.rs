@@ -29,9 +29,9 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use test_support::namespaces::{IsolatedTest, empty};
 
-const RELEASES: [&str; 13] = [
+const RELEASES: [&str; 14] = [
     "73f043d", "018da59", "d4d93e5", "a94682bf", "ad34e399", "bb01112e", "a4aa5cca", "45ca95d3",
-    "a67c8df8", "255d37d6", "473d8b96", "0130039a", "e874f387",
+    "a67c8df8", "255d37d6", "473d8b96", "0130039a", "e874f387", "de28b9e7",
 ];
 
 fn path(release: &str, name: &str) -> PathBuf {
