@@ -139,7 +139,7 @@ impl LastServers {
 
     /// Stores the agreement. [`agreement_stored`](Self::agreement_stored) returns the result.
     pub(crate) fn store_agreement(&mut self, agreement: StoredAgreement) {
-        self.list.agreement = Some(agreement);
+        self.list.store_agreement(agreement);
         self.write(Change::Agreement);
     }
 

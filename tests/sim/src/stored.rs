@@ -109,7 +109,7 @@ impl World {
         let is_stored = self.nodes[node].full_disk == 0;
         let device = &mut self.nodes[node].device;
         if is_stored {
-            device.last_servers.agreement = Some(state);
+            device.last_servers.store_agreement(state);
         }
         let event = Event::AgreementStored(node, device.incarnation, is_stored);
         // The disk may be busy.

@@ -157,6 +157,17 @@ impl LastServers {
         self.agreement.as_ref().is_some_and(is_agreed)
     }
 
+    /// Stores the agreement. If that ends the previous one, the servers are forgotten too.
+    ///
+    /// The other nodes have then set the device up again, and their arbiter would withdraw their
+    /// vote if a restarted daemon told it of the previous one.
+    pub fn store_agreement(&mut self, state: StoredAgreement) {
+        if self.has_agreement() && state.agreement.sets.is_empty() {
+            self.ids.clear();
+        }
+        self.agreement = Some(state);
+    }
+
     /// Stores the id of the server at `host`. Removes servers that are no longer configured.
     pub fn store(&mut self, host: &str, id: u64, configured: &[&str]) {
         self.ids
@@ -218,6 +229,22 @@ mod tests {
             assert_eq!(servers.bind(&cmap, NodeId(1)), has_moved, "{addresses}");
             assert_eq!(servers.id("a").is_none(), has_moved);
         }
+    }
+
+    #[test]
+    fn dropped_agreement_takes_servers_with_it() {
+        let text = br#"{"cluster":"demo","ids":{"old":5},"agreement":{"number":1,"heartbeats":{},
+            "agreement":{"take_overs":0,"step":1,"sets":[[{"host":"old"}]]}}}"#;
+        let mut servers = LastServers::from_text(text, &"demo".into()).unwrap();
+        servers.store_agreement(servers.agreement.clone().unwrap());
+        assert_eq!(servers.id("new"), Some(OTHER_SERVER));
+        servers.store_agreement(StoredAgreement::default());
+        assert_eq!(servers.id("new"), None);
+
+        // Without an agreement, only these ids protect a change of the arbiter.
+        servers.store("old", 5, &["old"]);
+        servers.store_agreement(StoredAgreement::default());
+        assert_eq!(servers.id("new"), Some(OTHER_SERVER));
     }
 
     #[test]

@@ -28,7 +28,12 @@ pub(super) fn scenarios() -> Vec<Scenario> {
         Scenario::new(
             "returning-before-arbiter",
             "the same, but node 3 hears from node 1 before it reaches the new arbiter",
-            only_ours(before_arbiter),
+            only_ours(|stage| before_arbiter(stage, |_| Ok(()))),
+        ),
+        Scenario::new(
+            "returning-and-restart",
+            "the same, but the daemon of node 3 is restarted before it reaches the new arbiter",
+            only_ours(|stage| before_arbiter(stage, |it| it.restart_qdevice(3, Duration::ZERO))),
         ),
         Scenario::new(
             "returning-old-file",
@@ -104,7 +109,7 @@ fn beside_last_node(stage: &Stage<'_>) -> Result<Outcome> {
     })
 }
 
-fn before_arbiter(stage: &Stage<'_>) -> Result<Outcome> {
+fn before_arbiter(stage: &Stage<'_>, meanwhile: fn(&mut Cluster) -> Result<()>) -> Result<Outcome> {
     stage.with_cluster(three_nodes(OLD, 1), |cluster, _| {
         let mut arbiters = Arbiters::start(cluster, 2)?;
         let began = set_up_again(cluster, &mut arbiters)?;
@@ -113,7 +118,11 @@ fn before_arbiter(stage: &Stage<'_>) -> Result<Outcome> {
         wait_for_status(cluster, 3, "has dropped its agreement", |status| {
             status["agreement"].is_null() && status["membership"][1] == 3
         })?;
+        meanwhile(cluster)?;
         cluster.heal()?;
+        wait_for_status(cluster, 3, "has the vote", |status| {
+            status["cast"]["vote"] == "ack"
+        })?;
         wait_for_service(cluster, &[1, 3])?;
         ensure_kept_quorum(cluster, began)
     })
