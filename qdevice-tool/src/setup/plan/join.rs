@@ -4,7 +4,7 @@ use super::apart::{danger_of_mixed_keys, danger_of_unseen_nodes};
 use super::terms::{
     OTHER_ALGORITHM, check_own_id, check_same_nodes, check_same_rules, danger_of_hidden_node,
 };
-use super::tls::{begins_tls, require_tls};
+use super::tls::{begins_tls, check_first_tls, require_tls};
 use super::{
     addresses, check_cluster_name, check_edits, check_lost_device, check_writable, config,
     lacks_majority, with_device,
@@ -85,7 +85,7 @@ pub(super) fn plan(site: &Site, wish: &Join, answers: &Answers) -> Result<Plan> 
     let config = config(node, &new)?;
     let begins_tls = begins_tls(node, &config);
     if begins_tls {
-        plan.begin_tls(node, &new, wish, answers)?;
+        check_first_tls(node, &new, wish, answers)?;
     }
     plan.note_missing_tls(&config);
     plan.hold_new_arbiters_back(node, &config, answers);

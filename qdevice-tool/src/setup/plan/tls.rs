@@ -1,7 +1,7 @@
 //! Plans the way of a cluster from `tls: off` to TLS.
 //!
-//! An arbiter of 4.0.0-rc.11 disconnects the nodes without a certificate as soon as the first node
-//! uses one. Until the last node has followed, the quorum must therefore not depend on the vote.
+//! Once a node uses the certificate, the arbiter may refuse one that has none and cannot show that
+//! it is a peer. All nodes must therefore be up.
 
 use super::config;
 use crate::refusal::{START_COROSYNC, enrol, refuse};
@@ -59,45 +59,28 @@ pub(super) fn begins_tls(node: Node<'_>, config: &ClientConfig) -> bool {
     node.has_tls_off() && config.tls != TlsSupport::Unsupported
 }
 
-impl Plan {
-    /// Guards the first connection with TLS. `new` is the file with which the daemon will start.
-    pub(super) fn begin_tls(
-        &mut self,
-        node: Node<'_>,
-        new: &CorosyncConf,
-        wish: &Join,
-        answers: &Answers,
-    ) -> Result<()> {
-        if is_refused_by_all(node, &WITHOUT_CERTIFICATE) {
-            return Ok(());
-        }
-        if is_refused_by_all(node, &NAME_IN_USE) {
-            return refuse(
-                "Another cluster with this cluster_name is using the arbiter. It would lose its \
-                 vote if this node used a certificate",
-                by_hand(RENAME_CLUSTER),
-            );
-        }
-        check_all_nodes_up(node, wish)?;
-        check_arbiters_accept(new, answers)?;
-        if node.peers().is_empty() {
-            return Ok(());
-        }
-        let warning = "Once a node uses its certificate, an arbiter of 4.0.0-rc.11 gives no vote \
-                       to the nodes that do not";
-        if node.has_lasting_vote() && !new.is_quorate(new.votes().node_votes(), false) {
-            self.questions.push(format!(
-                "{warning}. They will have no quorum in that case until you have run this command \
-                 there."
-            ));
-        } else {
-            self.notes.push(format!(
-                "{warning}. Run this command on every node now, and do not reboot any meanwhile."
-            ));
-        }
-        Ok(())
+/// Guards the first connection with TLS. `new` is the file with which the daemon will start.
+pub(super) fn check_first_tls(
+    node: Node<'_>,
+    new: &CorosyncConf,
+    wish: &Join,
+    answers: &Answers,
+) -> Result<()> {
+    if is_refused_by_all(node, &WITHOUT_CERTIFICATE) {
+        return Ok(());
     }
+    if is_refused_by_all(node, &NAME_IN_USE) {
+        return refuse(
+            "Another cluster with this cluster_name is using the arbiter. It would lose its \
+                 vote if this node used a certificate",
+            by_hand(RENAME_CLUSTER),
+        );
+    }
+    check_all_nodes_up(node, wish)?;
+    check_arbiters_accept(new, answers)
+}
 
+impl Plan {
     /// Says how to get TLS, if `join` has left it off.
     pub(super) fn note_missing_tls(&mut self, config: &ClientConfig) {
         if config.tls == TlsSupport::Unsupported {

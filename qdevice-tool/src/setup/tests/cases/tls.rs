@@ -167,18 +167,6 @@ fn stopped_node_does_not_displace_a_running_one() {
 }
 
 #[test]
-fn asks_if_the_nodes_alone_lack_quorum() {
-    let mut world = with_tls("off");
-    for node in &mut world.nodes {
-        let expected = Remedy::Set("quorum.expected_votes", "5".to_owned());
-        node.file.apply(&expected);
-        node.loaded = Some(node.file.clone());
-    }
-    let run = whole(&mut world, 0, &Wish::Join(with_token())).unwrap();
-    assert!(run.questions.contains("will have no quorum"), "{run:?}");
-}
-
-#[test]
 fn refuses_to_lose_an_arbiter() {
     let world = with_tls("off");
     let (site, wish) = (world.site(0), Wish::Join(with_token()));
