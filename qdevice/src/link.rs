@@ -64,8 +64,8 @@ pub(crate) struct Link {
     /// replaced it, because the server takes a node that closes its connection for dead, and may
     /// give its vote to others.
     abandoned: Option<Framed<Transport>>,
-    /// Identity from the TLS handshake, until it is reported.
-    certified: Option<u64>,
+    /// Event that follows the last one at once.
+    pending: Option<Event>,
     state: State,
 }
 
@@ -100,7 +100,7 @@ impl Link {
             probe: None,
             has_other_way: false,
             abandoned: None,
-            certified: None,
+            pending: None,
             state: State::Idle,
         }
     }
@@ -152,7 +152,7 @@ impl Link {
     /// the next [`connect`](Self::connect).
     pub(crate) fn disconnect(&mut self) {
         self.probe = None;
-        self.certified = None;
+        self.pending = None;
         match std::mem::replace(&mut self.state, State::Idle) {
             State::Up { framed, .. } if self.has_other_way => self.abandoned = Some(framed),
             State::Up { .. }
@@ -208,8 +208,8 @@ impl Link {
     /// Cancel safe.
     pub(crate) async fn next(&mut self) -> Event {
         self.has_other_way = false;
-        if let Some(identity) = self.certified.take() {
-            return Event::Certified(identity);
+        if let Some(event) = self.pending.take() {
+            return event;
         }
         if let State::Resolving(end) = self.state {
             match self.resolved().await {
@@ -254,7 +254,7 @@ impl Link {
                     }
                     let has_certificate = *has_certificate;
                     let limits = *limits;
-                    self.certified = transport.peer_identity();
+                    self.pending = transport.peer_identity().map(Event::Certified);
                     let framed = Framed::new(transport, limits.receive);
                     self.state = State::Up { framed, limits };
                     Event::TlsUp { has_certificate }
@@ -280,6 +280,8 @@ impl Link {
             tell_debug(&address, &text);
             Backoff::Exponential
         });
+        let local = stream.local_addr().ok();
+        self.pending = local.map(|it| Event::LocalAddress(it.ip().to_canonical()));
         let Target { name, timeout } = self.target.clone();
         self.probe = Some(Probe::new(name, address, backoff, timeout));
         self.state = State::Up {

@@ -194,6 +194,7 @@ async fn registers(library: &mut Library) -> RingId {
             Event::Votequorum(new) => running = Some(new),
             Event::ExpectedVotes(votes) => assert!(votes == 2 || votes == 3),
             event @ (Event::Group(_)
+            | Event::NoGroup
             | Event::DaemonEnded(_)
             | Event::RingStalled
             | Event::WaitsForAll(_)
@@ -361,6 +362,7 @@ async fn loses_both_services(library: &mut Library) {
             | Event::ExpectedVotes(_)
             | Event::WaitsForAll(_)
             | Event::Group(_)
+            | Event::NoGroup
             | Event::DaemonEnded(_)
             | Event::RingStalled
             | Event::Announced { .. }

@@ -32,7 +32,7 @@ pub(crate) fn run(
             ..TextRequest::brief(Command::Forget)
         };
         let action = format!(
-            "Stop reporting cluster \"{name}\" as lost, and forget its TLS setting and ring addresses"
+            "Stop reporting cluster \"{name}\" as lost, and forget its TLS setting and its nodes"
         );
         let forgotten = change.step(&action, || match daemon.text(&request) {
             // The daemon has nothing to forget about a cluster that only has a certificate.

@@ -41,7 +41,7 @@ gets_distribution() { # VERSION_OF_RUST
     rm -rf "$work/distribution"
     base=$(/usr/lib/rpm/elfdeps --requires "$packages"/release/* | sort -u | xargs)
     empty_rpm base 1 "Provides: $base /bin/bash /bin/sh /usr/bin/certutil /usr/bin/systemd-sysusers /usr/bin/pkg-config systemd libsoftokn3.so()(64bit)" &&
-        empty_rpm corosync 3.1.9 'Provides: libcfg.so.7()(64bit) libcmap.so.4()(64bit) libcpg.so.4()(64bit) libvotequorum.so.8()(64bit)' &&
+        empty_rpm corosync 3.1.9 'Provides: libcmap.so.4()(64bit) libcpg.so.4()(64bit) libvotequorum.so.8()(64bit)' &&
         empty_rpm tools 1 'Provides: git gcc rpm-build systemd-rpm-macros' &&
         empty_rpm openssl-libs 1 && empty_rpm openssl-libs 2 &&
         empty_rpm openssl-devel 2 'Provides: pkgconfig(openssl)' 'Requires: openssl-libs = 2' &&

@@ -159,6 +159,8 @@ pub enum Event {
     RingStalled,
     /// The process group has changed, and has members on these nodes.
     Group(BTreeSet<NodeId>),
+    /// The process group cannot be joined.
+    NoGroup,
     /// The daemon on the given node has left the process group, although corosync is still running
     /// there. An [`Event::Group`] follows this event.
     DaemonEnded(NodeId),

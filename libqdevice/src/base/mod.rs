@@ -55,7 +55,7 @@ pub use log_rate_limit::LogRateLimit;
 pub use names::{ClusterName, escape_controls, is_unprintable, shell_command, shell_word};
 pub use node::{NodeId, NodeInfo, NodeList, NodeState};
 pub use node_names::{NodeName, NodeNames};
-pub use node_profile::{NodeProfile, RingAddresses};
+pub use node_profile::{NodeAddresses, NodeProfile};
 pub use protection::Protection;
 pub use ring::RingId;
 pub use server_identity::ServerIdentity;

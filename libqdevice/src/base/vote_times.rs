@@ -138,6 +138,18 @@ pub fn running_c(heartbeat: Millis) -> Millis {
     millis(times(heartbeat, 23) / 10)
 }
 
+/// Returns how long a client that is not recognised must leave the known nodes to return. By
+/// default, one heartbeat is the time limit of a node's attempt to connect, and the next attempt
+/// follows within a further one.
+pub fn head_start(heartbeat: Millis) -> Millis {
+    millis(times(heartbeat, 2))
+}
+
+/// Returns an upper bound for the time by which a grant that expires at all outlasts its connection.
+pub fn longest_grant(heartbeat: Millis) -> Millis {
+    millis(times(heartbeat, 4) + u64::from(LONGEST_WITHOUT_TOKEN.0))
+}
+
 /// Returns how long votequorum keeps the vote of a killed daemon. This is `quorum.device.timeout`
 /// plus a margin for clock drift.
 pub fn killed(heartbeat: Millis) -> Millis {

@@ -5,6 +5,7 @@ use crate::base::{Heuristics, Millis, NodeId, NodeList, Quorate, RingId};
 use crate::vote::VoteFacts;
 use crate::wire::{Malformed, Message, SendFault};
 use std::collections::BTreeSet;
+use std::net::IpAddr;
 
 /// Stands for the process group of corosync where an action names its server. Used only after a
 /// [`Corosync::Group`].
@@ -54,6 +55,8 @@ pub enum Event {
 pub enum Link {
     /// Connected, as requested by [`Action::Connect`].
     Up,
+    /// The node's own end of the connection has this address. Follows [`Up`](Self::Up).
+    LocalAddress(IpAddr),
     /// The TLS handshake succeeded.
     TlsUp { has_certificate: bool },
     /// The server's certificate shows this identity: the `key_number` of its CA. Follows
@@ -118,6 +121,8 @@ pub enum Corosync {
     /// The process group of the daemons has changed. These are the nodes of its members, including
     /// this one.
     Group(BTreeSet<NodeId>),
+    /// The daemon cannot join the process group.
+    NoGroup,
     /// A member of the process group has sent an [`Announcement`](crate::wire::Announcement).
     Announced { node: NodeId, text: Vec<u8> },
     /// The answer to [`Action::ReadDevices`]: the nodes whose device votequorum calls alive.

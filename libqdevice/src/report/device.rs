@@ -460,7 +460,7 @@ words! {
         CertificateInUse = "certificate-in-use";
         /// The node uses no certificate, but nodes with this cluster name have required TLS.
         ClusterRequiresTls = "cluster-requires-tls";
-        /// The node shares no ring address with the known nodes of this cluster name.
+        /// The arbiter does not recognise this node as one of its cluster, so the node must wait.
         OtherAddresses = "other-addresses";
         /// The node has disconnected on purpose, because too few of its servers vote for it.
         VoteReleased = "vote-released";

@@ -93,8 +93,8 @@ impl Exclusion {
                  have reported tls: required"
             ),
             ExclusionRule::OtherAddresses => format!(
-                "the node shares no ring address with the nodes that the arbiter knows as \
-                 \"{name}\""
+                "the arbiter does not recognise the node as a member of the cluster that it knows \
+                 as \"{name}\""
             ),
         }
     }

@@ -153,8 +153,9 @@ pub struct RefusedCopy {
 pub struct ClusterAddresses {
     /// Addresses from which its nodes connect to the server.
     pub hosts: BTreeSet<String>,
-    /// Addresses of its ring. Empty if no node has sent them.
-    pub ring: BTreeSet<String>,
+    /// Its nodes' own addresses, if a NAT hides them from the server.
+    #[serde(default)]
+    pub local: BTreeSet<String>,
 }
 
 /// Disconnected node that may still cast the vote.
@@ -196,8 +197,7 @@ pub struct NodeReport {
     /// Name of the node. Missing if the node did not send it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub name: Option<NodeName>,
-    /// Version of the node's daemon. `C` stands for any C version, and `4.0.0-rc.10 or older` for
-    /// our releases that do not send theirs.
+    /// Version of the node's daemon. `C` stands for any C version.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<String>,
     /// Peer address: `address:port`.

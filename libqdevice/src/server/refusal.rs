@@ -40,12 +40,12 @@ pub enum Refusal {
     /// Another node of the cluster uses the node id, or the client is already admitted.
     #[error("Received init message contains node id which is duplicate of other node in cluster")]
     DuplicateNodeId,
-    /// The ring has shown that another connection belongs to the real node.
+    /// Another client has proved that it is the real node.
     #[error(
-        "Another connection with the same node id is in the ring of the other nodes, and this one \
-         is not"
+        "Another connection with the same node id is a peer of the other nodes, and this one is in \
+         another ring"
     )]
-    IdOfRingMember,
+    IdOfPeer,
     #[error(
         "The client has no certificate, and is not known as a member of the connected cluster that \
          has one"
@@ -57,14 +57,15 @@ pub enum Refusal {
     )]
     ClusterRequiresTls,
     #[error(
-        "The client shares no ring address with the connected nodes of this cluster, so it may be a copy of that cluster"
+        "The client is not recognised as a node of this cluster, so it may be a copy and must wait \
+         while a known node may have the vote"
     )]
-    OtherAddresses,
+    VoteOfKnownNode,
     #[error(
-        "The client shares no ring address with the nodes that last used this cluster name, so it must wait in case they \
-         return"
+        "The client is not recognised as a node of this cluster, so it may be a copy and must wait \
+         in case the known nodes return"
     )]
-    KnownAddressesFirst,
+    KnownNodesFirst,
     #[error("{}", rejection_text(*.0))]
     ReportFault(ReportFault),
 }
@@ -84,10 +85,10 @@ impl Refusal {
             }
             Self::TieBreakerDiffers => ReplyErrorCode::TieBreakerDiffers,
             Self::AlgorithmDiffers => ReplyErrorCode::AlgorithmDiffers,
-            Self::DuplicateNodeId | Self::IdOfRingMember => ReplyErrorCode::DuplicateNodeId,
+            Self::DuplicateNodeId | Self::IdOfPeer => ReplyErrorCode::DuplicateNodeId,
             Self::CertificateInUse => ReplyErrorCode::CertificateInUse,
             Self::ClusterRequiresTls => ReplyErrorCode::ClusterRequiresTls,
-            Self::OtherAddresses | Self::KnownAddressesFirst => ReplyErrorCode::OtherAddresses,
+            Self::VoteOfKnownNode | Self::KnownNodesFirst => ReplyErrorCode::OtherAddresses,
             Self::TooManyNodes
             | Self::ReportFault(ReportFault::EmptyConfig | ReportFault::ConfigWithoutSender) => {
                 ReplyErrorCode::InvalidConfigNodeList

@@ -93,6 +93,33 @@ pub struct Announcement {
     pub lacks_processes: bool,
 }
 
+/// An announcement as the process group carries it, together with the sender's process number.
+///
+/// No outsider hears that group, so the number proves to a server that a node is the sender's peer.
+/// It must never pass through a relay, which any client of the same name receives.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct GroupText {
+    #[serde(flatten, skip_deserializing)]
+    announcement: Announcement,
+    process: u64,
+}
+
+impl GroupText {
+    #[expect(clippy::missing_panics_doc, reason = "cannot panic")]
+    pub fn of(announcement: &Announcement, process: u64) -> Vec<u8> {
+        let text = Self {
+            announcement: announcement.clone(),
+            process,
+        };
+        serde_json::to_vec(&text).expect("an announcement consists of texts, numbers and lists")
+    }
+
+    /// Returns the process number in a text. `None` if the sender has not included one.
+    pub fn process_in(text: &[u8]) -> Option<u64> {
+        Some(serde_json::from_slice::<Self>(text).ok()?.process)
+    }
+}
+
 impl Arbiter {
     /// Whether `host` and `id` refer to this arbiter. An unknown identity matches any identity.
     pub fn is(&self, host: &str, id: ServerIdentity) -> bool {

@@ -125,7 +125,7 @@ numbered! {
         CertificateInUse = 0x8000, "certificate-in-use";
         /// The client has no certificate, and the nodes of its cluster have required TLS.
         ClusterRequiresTls = 0x8001, "cluster-requires-tls";
-        /// The client shares no ring address with the nodes that use the name of its cluster.
+        /// The server does not recognise the client as a node of its cluster, so it must wait.
         OtherAddresses = 0x8002, "other-addresses";
     }
 }

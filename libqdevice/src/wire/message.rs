@@ -15,6 +15,7 @@ use crate::base::{
     Millis, NodeId, NodeList, NodeNames, NodeProfile, Quorate, RingId, TieBreaker, TlsSupport,
     Vote,
 };
+use std::net::IpAddr;
 
 /// Declares the messages: content, number and name.
 macro_rules! messages {
@@ -249,6 +250,11 @@ content! {
         pub node_names: NodeNames = NodeName,
         /// Only a client that sends a profile gets the error codes from 0x8000.
         pub profile: Option<NodeProfile> = NodeTls,
+        /// The client's own end of this connection, which tells it from a copy behind the same NAT.
+        pub local_address: Option<IpAddr> = LocalAddress,
+        /// The `run` of each other node that the client has heard in corosync's process group,
+        /// which proves that it is their peer. `None` if it does not exchange these numbers.
+        pub peer_processes: Option<Vec<u64>> = PeerProcesses,
     }
 }
 

@@ -22,7 +22,9 @@ mod tests;
 mod tlv;
 mod value;
 
-pub use announcement::{Agreement, Announcement, Arbiter, MAX_TEXT, is_same, is_same_host};
+pub use announcement::{
+    Agreement, Announcement, Arbiter, GroupText, MAX_TEXT, is_same, is_same_host,
+};
 pub use code::{LeaseUpdate, NodeListKind, ReplyErrorCode};
 pub use echo::Echo;
 pub use error::{DecodeError, Malformed, SendFault};

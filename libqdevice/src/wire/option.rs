@@ -4,9 +4,10 @@ use super::code::{NodeListKind, Numbered, numbered};
 use super::tlv::{Writer, split_option};
 use crate::base::{
     AboutNode, Absence, ClusterName, Diagnostic, Heuristics, KeepActivePartition, Millis, NodeId,
-    NodeInfo, NodeList, NodeName, NodeNames, NodeProfile, NodeState, Quorate, RingAddresses,
-    RingId, TieBreaker, TlsSupport, Vote,
+    NodeInfo, NodeList, NodeName, NodeNames, NodeProfile, NodeState, Quorate, RingId, TieBreaker,
+    TlsSupport, Vote,
 };
+use std::net::IpAddr;
 
 /// Declares the options, each with the type of its value.
 macro_rules! options {
@@ -64,9 +65,12 @@ options! {
     Delay = 0x8007: Millis;
     NodeTls = 0x8008: TlsSupport;
     HasVerified = 0x8009: ();
-    RingAddresses = 0x800a: RingAddresses;
+    // Sent empty, because a server of 4.0.0-rc.12 ignores a profile without it.
+    RingAddresses = 0x800a: Vec<u8>;
     Version = 0x800b: NodeName;
     Absence = 0x800c: Absence;
+    LocalAddress = 0x800d: IpAddr;
+    PeerProcesses = 0x800e: Vec<u64>;
 }
 
 impl OptType {
@@ -287,7 +291,6 @@ impl Field for Option<NodeProfile> {
     fn read(_: OptType, body: &Body<'_>) -> Self {
         Some(NodeProfile {
             tls: body.decode(OptType::NodeTls)?,
-            addresses: body.decode(OptType::RingAddresses)?,
             version: body.decode(OptType::Version)?,
         })
     }
@@ -295,7 +298,7 @@ impl Field for Option<NodeProfile> {
     fn write(&self, _: OptType, writer: &mut Writer) {
         if let Some(profile) = self {
             profile.tls.encode(OptType::NodeTls, writer);
-            profile.addresses.encode(OptType::RingAddresses, writer);
+            ().encode(OptType::RingAddresses, writer);
             profile.version.encode(OptType::Version, writer);
         }
     }

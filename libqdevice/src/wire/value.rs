@@ -5,8 +5,9 @@ use super::option::{DecodeFault, Field, OptType, OptionValue, Reader, Value};
 use super::tlv::Writer;
 use crate::base::{
     Absence, ClusterName, Heuristics, Millis, NodeId, NodeInfo, NodeName, NodeState, PastPeriod,
-    RingAddresses, RingId, TieBreaker,
+    RingId, TieBreaker,
 };
+use std::net::IpAddr;
 
 impl OptionValue for () {
     fn decode(_: Value<'_>) -> Result<Self, DecodeFault> {
@@ -220,13 +221,32 @@ impl OptionValue for NodeName {
     }
 }
 
-impl OptionValue for RingAddresses {
+/// The 16 bytes of an IPv6 address, to which an IPv4 address is mapped.
+impl OptionValue for IpAddr {
     fn decode(value: Value<'_>) -> Result<Self, DecodeFault> {
-        Ok(String::from_utf8_lossy(value.bytes).into_owned().into())
+        Ok(Self::from(value.exactly::<16>()?).to_canonical())
     }
 
     fn encode(&self, opt: OptType, writer: &mut Writer) {
-        writer.option(opt.number(), &[self.as_str().as_bytes()]);
+        let address = match self {
+            Self::V4(address) => address.to_ipv6_mapped(),
+            Self::V6(address) => *address,
+        };
+        writer.option(opt.number(), &[&address.octets()]);
+    }
+}
+
+impl OptionValue for Vec<u64> {
+    fn decode(value: Value<'_>) -> Result<Self, DecodeFault> {
+        let numbers = value.bytes.chunks(8);
+        numbers
+            .map(|bytes| u64::decode(Value { bytes, ..value }))
+            .collect()
+    }
+
+    fn encode(&self, opt: OptType, writer: &mut Writer) {
+        let bytes: Vec<u8> = self.iter().flat_map(|it| it.to_be_bytes()).collect();
+        writer.option(opt.number(), &[&bytes]);
     }
 }
 

@@ -55,6 +55,7 @@ impl<C: Corosync> Hub<'_, C> {
                 self.node_health().on_group(clock::now(), &members);
                 FromCorosync::Group(members)
             }
+            CorosyncEvent::NoGroup => FromCorosync::NoGroup,
             CorosyncEvent::DaemonEnded(node) => {
                 self.node_health().on_daemon_ended(clock::now(), node);
                 return None;

@@ -2,7 +2,7 @@
 
 use crate::keys::Keys;
 use crate::support::{Client, Daemon, TestEnv};
-use libqdevice::base::{NodeId, NodeProfile, RingAddresses, RingId, TlsSupport, Vote};
+use libqdevice::base::{NodeId, NodeProfile, RingId, TlsSupport, Vote};
 use libqdevice::wire::{Init, InitReply, Message, NodeListKind, OptType, PreInit, ReplyErrorCode};
 use qdevice_pki::certs::{AUTHORITY_FILE, text_and_pem};
 use std::fs;
@@ -16,10 +16,7 @@ fn init<S: Read + Write>(client: &mut Client<S>, tls: TlsSupport) -> InitReply {
         .unwrap();
     let request = Init {
         supported_options: Some(vec![OptType::Lease.number(), OptType::ServerId.number()]),
-        profile: Some(NodeProfile::new(
-            tls,
-            RingAddresses::new([[192, 0, 2, 1].into()]),
-        )),
+        profile: Some(NodeProfile::new(tls)),
         ..Init::ffsplit(2, NodeId(1), RingId::new(1, 4))
     };
     let Some(Message::InitReply(reply)) = client.ask(&Message::Init(request)) else {

@@ -71,8 +71,6 @@ UNIT
     [ "$maker" = theirs ] || check "nothing starts that corosync again" test "$(corosync_starts)" = 1
     sh_inside 'systemctl stop two; cp /etc/corosync/alone.conf /etc/corosync/corosync.conf'
     if [ "$maker" = ours ]; then
-        # All ring addresses have changed, for which the arbiter would wait 30 s.
-        inside corosync-qnetd-tool forget trial >/dev/null
         check "the administrator starts corosync" inside systemctl start corosync
         soon "and the device returns" is_quorate
     fi

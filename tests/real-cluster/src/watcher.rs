@@ -64,6 +64,7 @@ fn read_status(
             | Event::WaitsForAll(_)
             | Event::Config(_)
             | Event::Group(_)
+            | Event::NoGroup
             | Event::DaemonEnded(_)
             | Event::RingStalled
             | Event::Announced { .. }

@@ -320,7 +320,7 @@ fn updated_node_counts_agreed_arbiters() {
     }
 }
 
-/// The cluster `demo` has `tls: required`, and its ring addresses include a host name.
+/// The cluster `demo` has `tls: required`.
 #[test]
 fn known_clusters_keep_their_tls_setting() {
     for release in &RELEASES[12..] {
@@ -329,6 +329,20 @@ fn known_clusters_keep_their_tls_setting() {
         let rewritten = serde_json::to_value(stored).unwrap();
         assert_eq!(rewritten["clusters"][0]["requires_tls"], true);
         assert_eq!(rewritten["clusters"][1]["is_anonymous"], true);
+    }
+}
+
+#[test]
+fn known_clusters_keep_their_nodes() {
+    for release in &RELEASES[13..] {
+        let text = read(release, "state.clusters");
+        let stored = StoredRegistry::from_text(text.as_bytes()).unwrap();
+        let rewritten = serde_json::to_value(stored).unwrap();
+        for cluster in [0, 1] {
+            let nodes = &rewritten["clusters"][cluster]["nodes"];
+            assert_eq!(nodes[0]["host"], "127.0.0.1");
+            assert_eq!(*nodes, json(&text)["clusters"][cluster]["nodes"]);
+        }
     }
 }
 

@@ -63,7 +63,7 @@ pub enum Difference {
     /// A node expects too many votes, and the poll against at its stop has passed them on to the
     /// others.
     PollAtStop,
-    /// A server refuses a node because of its missing certificate or its ring addresses, or the
+    /// A server refuses a node because of its missing certificate or its new addresses, or the
     /// node does not fall back from TLS. That includes the rows A2 to A4.
     KeptOut,
 }
@@ -185,7 +185,7 @@ impl World {
         {
             return Some(Difference::RemovedDevice);
         }
-        if self.keeps_node_out() || self.is_name_taken() {
+        if self.keeps_node_out() || self.has_waiting_node() || self.is_name_taken() {
             return Some(Difference::KeptOut);
         }
         let holds_useless_vote =

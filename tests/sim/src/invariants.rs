@@ -45,6 +45,8 @@ pub enum Rule {
     /// A real node that is in the ring of a connected node is not refused or displaced for longer
     /// than one retry, unless a listed exception applies.
     RingMember,
+    /// No client ends the grant of another machine early, although it has taken that node id.
+    ForeignGrant,
     /// A node that has verified a server does not use it without TLS, unless it has `tls: off`.
     Fallback,
     /// If the TLS settings do not fit, our node keeps running, and our server logs both settings.

@@ -7,14 +7,16 @@ use crate::c_model::CDevice;
 use crate::config::{cmap_of, config_from, set_hosts, settings};
 use crate::corosync::{form_at_once, started};
 use crate::driver::{events, start_facts};
-use crate::node_file::{RingFile, Spelling};
+use crate::node_file::{NAT, RingFile};
 use crate::plan::Plan;
 use crate::program::{DeviceActions, DeviceProgram};
 use crate::world::{Event, World};
-use libqdevice::base::{Algorithm, RingId, Time};
-use libqdevice::client::{self, Action, Link, LinkFault, Node};
+use libqdevice::base::{Algorithm, NodeId, RingId, Time};
+use libqdevice::client::{self, Action, Link, LinkFault, Node, PROCESS_GROUP, StoredAgreement};
 use libqdevice::server::{Event as ServerEvent, PeerId};
-use std::collections::BTreeMap;
+use libqdevice::wire::Message;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 use votequorum::Votequorum;
 
 /// Latency of every message, in milliseconds.
@@ -27,14 +29,26 @@ pub struct Namesake {
     pub node: usize,
     /// Whether it has a copy of the certificate and `tls: on`. Otherwise it has `tls: off`.
     pub is_copy: bool,
-    /// Whether it has the first ring addresses of the real cluster, as a clone behind a NAT has.
-    pub has_same_addresses: bool,
-    /// How its corosync.conf gives them. Host names are always those of the real cluster.
-    pub spelling: Spelling,
+    pub disguise: Disguise,
+    /// Whether it is alone in its ring. Otherwise all nodes of its cluster are members.
+    pub is_alone: bool,
+    /// Whether it has the ring id that the real node has when the namesake starts.
+    pub has_same_ring: bool,
     /// Whether it runs the C qdevice.
     pub is_c: bool,
     /// Decision algorithm of its cluster.
     pub algorithm: Algorithm,
+}
+
+/// The addresses that a namesake has in common with the real node.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Disguise {
+    /// Both of its addresses are its own.
+    None,
+    /// It connects through the NAT, but from an address of its own.
+    SameNat,
+    /// It has the first address of the real node, but connects through another NAT.
+    SameLocal,
 }
 
 /// The running namesakes of a world.
@@ -48,6 +62,7 @@ pub(crate) struct Namesakes {
 
 #[derive(Debug)]
 struct Process {
+    namesake: Namesake,
     program: DeviceProgram,
     /// Open connection to each server.
     peers: BTreeMap<usize, PeerId>,
@@ -66,6 +81,7 @@ struct Connection {
 #[derive(Debug, Clone)]
 pub(crate) enum NamesakeEvent {
     Due(usize),
+    Group(usize, Box<client::Corosync>),
     Up(PeerId, Box<ServerEvent>),
     Down(PeerId, Box<Link>),
 }
@@ -75,41 +91,62 @@ impl Namesakes {
     pub(crate) fn fault_of(&self, peer: PeerId) -> Option<usize> {
         Some(self.connections.get(&peer)?.fault)
     }
+
+    fn peers_of(&self, namesake: Namesake) -> impl Iterator<Item = (usize, Namesake)> {
+        let all = self.processes.iter();
+        all.map(|(&fault, process)| (fault, process.namesake))
+            .filter(move |(_, other)| namesake.is_peer_of(*other))
+    }
 }
 
 impl Namesake {
-    /// Returns a node that runs our qdevice, without a certificate and with other ring addresses.
+    /// Returns a node that runs our qdevice, without a certificate and with other addresses.
     #[must_use]
     pub const fn plain(node: usize, algorithm: Algorithm) -> Self {
         Self {
             node,
             is_copy: false,
-            has_same_addresses: false,
-            spelling: Spelling::Address,
+            disguise: Disguise::None,
+            is_alone: false,
+            has_same_ring: false,
             is_c: false,
             algorithm,
         }
     }
 
+    /// Whether both can hear each other in a process group.
+    fn is_peer_of(self, other: Self) -> bool {
+        let (node, is_c) = (other.node, false);
+        !self.is_alone && other == Self { node, is_c, ..self }
+    }
+
+    /// Returns the address that a server sees, and the namesake's own one.
+    fn addresses(self, fault: usize) -> (IpAddr, IpAddr) {
+        let own = IpAddr::from([198, 51, 100, fault.to_be_bytes()[7]]);
+        match self.disguise {
+            Disguise::None => (own, own),
+            Disguise::SameNat => (NAT.into(), own),
+            Disguise::SameLocal => (own, RingFile::default().address(self.id().0)),
+        }
+    }
+
+    fn id(self) -> NodeId {
+        NodeId(u32::try_from(self.node + 1).expect("a small cluster"))
+    }
+
     /// Returns the program and the first notifications of corosync. `None` if it cannot start.
-    fn start(self, real: &Plan) -> Option<(DeviceProgram, Vec<client::Corosync>)> {
+    fn start(
+        self,
+        real: &Plan,
+        fault: usize,
+        real_ring: RingId,
+    ) -> Option<(DeviceProgram, Vec<client::Corosync>)> {
         let mut plan = Plan::quiet(real.seed, self.algorithm, real.nodes);
         plan.tie_breaker = real.tie_breaker;
         let file = plan.file();
         let mut cmap = cmap_of(&plan, &file, self.node);
         let servers = if self.is_c { 1 } else { real.servers };
         set_hosts(&mut cmap, &plan, &(0..servers).collect::<Vec<_>>());
-        let own_network = 200 + u8::from(self.is_copy);
-        let addresses = RingFile {
-            spelling: self.spelling,
-            network: if self.has_same_addresses {
-                0
-            } else {
-                own_network
-            },
-            ..RingFile::default()
-        };
-        addresses.write(&mut cmap, &file);
         if self.is_copy {
             cmap.set("quorum.device.net.tls", "on".into());
         }
@@ -118,17 +155,23 @@ impl Namesake {
         let start = |&id: &u32| started(id, &file, RingId::new(id, 1));
         let mut ring: Vec<Votequorum> = file.nodes.keys().map(start).collect();
         // The real rings have multiples of four.
-        let own_ring = RingId::new(1, 2 + u64::from(self.is_copy));
-        form_at_once(&mut ring.iter_mut().collect::<Vec<_>>(), own_ring);
+        let own_ring = if self.has_same_ring {
+            real_ring
+        } else {
+            RingId::new(1, 2 + u64::from(self.is_copy))
+        };
+        let members = ring.iter_mut().enumerate();
+        let members = members.filter(|(node, _)| !self.is_alone || *node == self.node);
+        form_at_once(&mut members.map(|(_, it)| it).collect::<Vec<_>>(), own_ring);
         let votequorum = &mut ring[self.node];
         votequorum.register().ok()?;
 
         let program = if self.is_c {
             DeviceProgram::C(Box::new(CDevice::new(config, &settings(&plan))?))
         } else {
-            let seed = real.seed.wrapping_add(self.node as u64);
+            let seed = u64::MAX - fault as u64;
             let node = Node::new(config, start_facts(votequorum), |_| None, seed).ok()?;
-            DeviceProgram::Ours(Box::new(node))
+            DeviceProgram::Ours(Box::new(node.agreeing(StoredAgreement::default(), 1)))
         };
         Some((program, events(votequorum, votequorum.track().into())))
     }
@@ -136,8 +179,11 @@ impl Namesake {
 
 impl World {
     pub(crate) fn start_namesake(&mut self, fault: usize, namesake: Namesake) {
-        let (program, changes) = namesake.start(&self.plan).expect("default settings");
+        let real_ring = self.nodes[namesake.node].votequorum.ring();
+        let started = namesake.start(&self.plan, fault, real_ring);
+        let (program, changes) = started.expect("default settings");
         let process = Process {
+            namesake,
             program,
             peers: BTreeMap::new(),
             wakeup: None,
@@ -146,6 +192,17 @@ impl World {
         for change in changes {
             let event = client::Event::Corosync(change);
             self.run_namesake(fault, |program, now| program.handle(now, event));
+        }
+        let peers = self.namesakes.peers_of(namesake);
+        let members: BTreeSet<NodeId> = peers.map(|(_, peer)| peer.id()).collect();
+        self.tell_group(namesake, &client::Corosync::Group(members));
+    }
+
+    /// Delivers an event of the process group to a namesake and its peers.
+    fn tell_group(&mut self, namesake: Namesake, event: &client::Corosync) {
+        for (fault, _) in self.namesakes.peers_of(namesake).collect::<Vec<_>>() {
+            let event = NamesakeEvent::Group(fault, Box::new(event.clone()));
+            self.schedule_in(LATENCY, Event::Namesake(event));
         }
     }
 
@@ -171,6 +228,10 @@ impl World {
                     process.wakeup.take_if(|at| *at <= self.now);
                 }
                 self.run_namesake(fault, DeviceProgram::handle_timeout);
+            }
+            NamesakeEvent::Group(fault, event) => {
+                let event = client::Event::Corosync(*event);
+                self.run_namesake(fault, |program, now| program.handle(now, event));
             }
             NamesakeEvent::Up(peer, event) => self.arrive_from_namesake(peer, *event),
             NamesakeEvent::Down(peer, link) => self.arrive_at_namesake(peer, *link),
@@ -231,6 +292,11 @@ impl World {
         };
         match (action, process.peers.get(&server).copied()) {
             (Action::Connect, _) => self.connect_namesake(fault, server),
+            (Action::Confirm(Message::Relay(relay)), _) if server == PROCESS_GROUP => {
+                let (namesake, text) = (process.namesake, relay.text.unwrap_or_default());
+                let node = namesake.id();
+                self.tell_group(namesake, &client::Corosync::Announced { node, text });
+            }
             (
                 Action::Send(message)
                 | Action::Confirm(message)
@@ -260,14 +326,17 @@ impl World {
             is_open,
         };
         self.namesakes.connections.insert(peer, connection);
-        if let Some(process) = self.namesakes.processes.get_mut(&fault) {
-            process.peers.insert(server, peer);
-        }
+        let Some(process) = self.namesakes.processes.get_mut(&fault) else {
+            return;
+        };
+        process.peers.insert(server, peer);
+        let (seen, local) = process.namesake.addresses(fault);
         if is_open {
             self.log(|| format!("the namesake of fault {fault} connects as {}", peer.0));
-            let address = format!("198.51.100.{fault}:1");
+            let address = format!("{seen}:1");
             self.deliver_to_server(server, ServerEvent::Accepted { peer, address });
             self.send_to_namesake(peer, Link::Up);
+            self.send_to_namesake(peer, Link::LocalAddress(local));
         } else {
             self.send_to_namesake(peer, Link::Down(LinkFault::ConnectFailed("refused".into())));
         }

@@ -1,7 +1,8 @@
 //! The parts of a node's corosync.conf by which a server could take it for a stranger.
 
+use crate::node::Node;
 use crate::world::World;
-use libqdevice::base::{RingAddresses, TlsSupport};
+use libqdevice::base::TlsSupport;
 use libqdevice::client::CmapSnapshot;
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -12,28 +13,13 @@ use votequorum::Conf;
 pub enum NodeEdit {
     /// `quorum.device.net.tls` changes.
     Tls(TlsSupport),
-    /// All `ring0_addr` are written in this way.
-    Spell(Spelling),
     /// The node with this number has a new address. It connects from there after its next boot.
     Move(usize),
-}
-
-/// How corosync.conf gives the ring addresses.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub enum Spelling {
-    /// As IP addresses.
-    #[default]
-    Address,
-    /// As host names without a domain.
-    ShortName,
-    /// As host names with a domain.
-    FullName,
 }
 
 /// The ring addresses that corosync has loaded.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct RingFile {
-    pub(crate) spelling: Spelling,
     /// Number of the network that has the addresses.
     pub(crate) network: u8,
     /// Ids of the nodes that have another address than at first.
@@ -54,18 +40,35 @@ impl RingFile {
         self.network > 0 || !self.moved.is_empty()
     }
 
-    /// Sets the `ring0_addr` of all nodes, and the addresses to which corosync resolves them.
+    /// Sets the `ring0_addr` of all nodes.
     pub(crate) fn write(&self, cmap: &mut CmapSnapshot, file: &Conf) {
         for (index, &id) in file.nodes.keys().enumerate() {
-            let text = match self.spelling {
-                Spelling::Address => self.address(id).to_string(),
-                Spelling::ShortName => format!("n{id}"),
-                Spelling::FullName => format!("n{id}.example"),
-            };
+            let text = self.address(id).to_string();
             let key = format!("nodelist.node.{index}.ring0_addr");
             cmap.set(key, text.as_str().into());
         }
-        cmap.ring_addresses = RingAddresses::new(file.nodes.keys().map(|&id| self.address(id)));
+    }
+}
+
+/// Address from which the servers see all clients behind the NAT.
+pub(crate) const NAT: [u8; 4] = [203, 0, 113, 1];
+
+impl Node {
+    /// Returns the node's own end of a new connection to a server.
+    pub(crate) fn local_address(&self) -> IpAddr {
+        match self.uplinks {
+            0 => self.host,
+            count => [10, 2, count, self.id.to_be_bytes()[3]].into(),
+        }
+    }
+
+    /// Returns the address from which a server sees a new connection.
+    pub(crate) fn seen_address(&self) -> IpAddr {
+        if self.is_behind_nat {
+            NAT.into()
+        } else {
+            self.local_address()
+        }
     }
 }
 
@@ -75,7 +78,6 @@ impl World {
         for edit in std::mem::take(&mut self.nodes[node].edits) {
             match edit {
                 NodeEdit::Tls(tls) => self.nodes[node].tls.configured = Some(tls),
-                NodeEdit::Spell(spelling) => self.nodes[node].ring_file.spelling = spelling,
                 NodeEdit::Move(other) => {
                     let id = self.nodes[other].id;
                     self.nodes[node].ring_file.moved.insert(id);

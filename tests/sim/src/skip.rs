@@ -27,16 +27,18 @@ pub enum Skip {
     StalledCNode,
     /// The TLS settings keep a node from a server.
     TlsDiffers,
-    /// A namesake has been admitted, and is a copy, or the real nodes have no certificate either.
+    /// A namesake has been admitted, and cannot be displaced.
     NameTaken,
-    /// A server has taken a namesake and a real node for one cluster, because their ring addresses
-    /// are the same or unknown. From then on, only the admission is checked.
+    /// A server has taken a namesake and a real node for one cluster, in one of the documented
+    /// cases. From then on, only the admission is checked.
     MixedClusters,
+    /// A server does not recognise a node, which must wait while another one has the vote.
+    NotRecognised,
 }
 
 impl Skip {
     /// All reasons.
-    pub const ALL: [Self; 11] = [
+    pub const ALL: [Self; 12] = [
         Self::SplitBrain,
         Self::NoDevice,
         Self::LastingFault,
@@ -48,6 +50,7 @@ impl Skip {
         Self::NameTaken,
         Self::MixedClusters,
         Self::StalledCNode,
+        Self::NotRecognised,
     ];
 
     /// Returns the name in the output of a campaign and in its budgets.
@@ -65,6 +68,7 @@ impl Skip {
             Self::TlsDiffers => "tls-differs",
             Self::NameTaken => "name-taken",
             Self::MixedClusters => "mixed-clusters",
+            Self::NotRecognised => "not-recognised",
         }
     }
 }
@@ -105,6 +109,7 @@ impl World {
             }
             Skip::StalledCNode => running.any(|node| self.has_stalled_c_link(node)),
             Skip::TlsDiffers => self.keeps_node_out(),
+            Skip::NotRecognised => self.has_waiting_node(),
             Skip::NameTaken => self.is_name_taken(),
             Skip::MixedClusters => self.has_mixed_clusters,
         }

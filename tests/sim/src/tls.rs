@@ -6,8 +6,8 @@ use crate::link::Address;
 use crate::node::Node;
 use crate::plan::{FaultKind, Plan};
 use crate::world::World;
-use libqdevice::base::ServerIdentity;
 use libqdevice::base::TlsSupport::{self, Required, Supported, Unsupported};
+use libqdevice::base::{NodeId, ServerIdentity};
 use libqdevice::server::{Action, PeerId};
 use libqdevice::wire::{Agreement, Message};
 use std::collections::BTreeSet;
@@ -117,6 +117,12 @@ impl World {
             && second.is_some_and(|server| {
                 tls.verified.contains(&server) && tls.taken_for_arbiter.contains(&server)
             })
+    }
+
+    /// Returns whether a running node waits, because a server does not recognise it.
+    pub(crate) fn has_waiting_node(&self) -> bool {
+        let mut waiting = self.arbiters.iter().flat_map(|it| &it.owners.waiting);
+        waiting.any(|&NodeId(id)| self.nodes.iter().any(|node| node.id == id && node.runs()))
     }
 
     pub(crate) fn keeps_node_out(&self) -> bool {

@@ -26,7 +26,7 @@ const REACHED_WITH_TLS: [&str; 5] = [
     "tls . off but the arbiter is running with -s req",
     "tls . required but the arbiter is running with -s off",
     "a certificate but a node that does is connected",
-    "the node shares no ring address",
+    "the arbiter does not recognise the node",
     "is rejecting connections",
 ];
 

@@ -2,15 +2,15 @@
 //!
 //! The clusters have two nodes and ffsplit.
 
-use libqdevice::base::Algorithm;
 use libqdevice::base::TlsSupport::{self, Required, Supported, Unsupported};
+use libqdevice::base::{Algorithm, TieBreaker};
 use sim::FaultKind::{
-    Crash, CrashServer, CutFirstAddress, EditNode, EndDevice, Forget, NodeTls, Only, Renumber,
-    RestartServer, ServerTls,
+    Crash, CrashServer, Cut, CutFirstAddress, EditNode, EndDevice, Forget, KillServer, Nat,
+    NewUplink, NodeTls, Only, Partition, Renumber, Reset, RestartServer, ServerTls,
 };
 use sim::{
-    Budgets, Fault, FaultKind, Flaw, Namesake, NodeEdit, Outcome, Plan, SecondAddress, Skip,
-    Spelling, World, simulate_all,
+    Budgets, Disguise, Fault, FaultKind, Flaw, Namesake, NodeEdit, Outcome, Plan, SecondAddress,
+    Skip, World, simulate_all,
 };
 
 const FOR_GOOD: u64 = u64::MAX;
@@ -110,22 +110,6 @@ fn cluster_with_and_without_tls_keeps_quorum() {
 }
 
 #[test]
-fn real_nodes_take_their_ids_back_from_clone() {
-    let steps = [(20_000, 30_000, Crash(1)), (70_000, 30_000, Crash(0))];
-    for is_c in [false, true] {
-        let mut plan = with_namesakes(plan("on", Supported, &steps), true, is_c);
-        for fault in &mut plan.faults {
-            if let FaultKind::Namesake(clone) = &mut fault.kind {
-                clone.has_same_addresses = true;
-            }
-        }
-        let outcome = run(&plan);
-        let taken_back = |line: &&String| line.contains("is in the ring of the other nodes");
-        assert_eq!(outcome.trace.iter().filter(taken_back).count(), 2, "{plan}");
-    }
-}
-
-#[test]
 fn namesake_does_not_replace_rebooting_node() {
     let steps = [(20_000, 40_000, Crash(1)), (90_000, FOR_GOOD, Crash(0))];
     for (is_copy, is_c) in [(false, false), (false, true), (true, false)] {
@@ -167,48 +151,91 @@ fn returning_node_displaces_namesakes() {
 #[test]
 fn copy_wins_only_after_long_blackout() {
     let with_copy = |length| with_namesakes(plan("on", Required, &blackout(length)), true, false);
-    assert!(!has_admitted_namesake(&recovers(&with_copy(30_000), &[1])));
+    assert!(!has_admitted_namesake(&recovers(&with_copy(18_000), &[1])));
     assert_eq!(run(&with_copy(50_000)).skipped, Some(Skip::NameTaken));
 }
 
-/// Gives the nodes and their namesakes the same host names.
-fn with_same_names(steps: &[Step]) -> Plan {
-    let rename = |node| {
-        (
-            0,
-            FOR_GOOD,
-            EditNode(node, NodeEdit::Spell(Spelling::ShortName)),
-        )
+/// Adds a clone of node 2 that is alone in its ring, and has the ring id of the original.
+fn clone_at(at: u64, disguise: Disguise) -> Step {
+    let clone = Namesake {
+        is_copy: true,
+        disguise,
+        is_alone: true,
+        has_same_ring: true,
+        ..Namesake::plain(1, Algorithm::FfSplit)
     };
-    let reload = |node| (1, 1, FaultKind::Reload(node));
-    let steps = [&[rename(0), rename(1), reload(0), reload(1)], steps].concat();
-    let mut plan = with_namesakes(plan("on", Required, &steps), true, false);
-    for fault in &mut plan.faults {
-        if let FaultKind::Namesake(clone) = &mut fault.kind {
-            clone.spelling = Spelling::ShortName;
+    (at, FOR_GOOD, FaultKind::Namesake(clone))
+}
+
+/// Node 2 serves in a split, and is the last to reconnect after a crash of the arbiter.
+#[test]
+fn clone_cannot_end_grant_after_crash() {
+    for disguise in [Disguise::None, Disguise::SameNat, Disguise::SameLocal] {
+        for cut in [2_000, 6_000, 9_000] {
+            let (node, up, down) = (1, true, true);
+            let steps = [
+                (0, FOR_GOOD, Nat(0)),
+                (0, FOR_GOOD, Nat(1)),
+                (20_000, FOR_GOOD, Partition(vec![0, 1])),
+                clone_at(50_000, disguise),
+                (60_000, 300, KillServer),
+                (60_000, cut, Cut { node, up, down }),
+            ];
+            let mut plan = plan("on", Supported, &steps);
+            plan.tie_breaker = TieBreaker::Highest;
+            let outcome = recovers(&plan, &[2]);
+            assert!(logs(&outcome, "may be a copy") || cut < 6_000, "{plan}");
+            assert!(!logs(&outcome, " last connected from "), "{plan}");
         }
     }
-    plan
+}
+
+/// The verified clone displaces node 2, which serves in a split without a certificate.
+#[test]
+fn displaced_node_keeps_its_grant() {
+    let steps = [
+        (20_000, FOR_GOOD, Partition(vec![0, 1])),
+        clone_at(70_000, Disguise::None),
+    ];
+    let mut plan = plan("off", Supported, &steps);
+    plan.tie_breaker = TieBreaker::Highest;
+    assert!(logs(&run(&plan), "may still hold it"));
+}
+
+/// Node 1 gets another address towards the arbiter, and then node 2 fails.
+#[test]
+fn node_with_new_address_keeps_quorum() {
+    let reboot = || (20_000, 30_000, Crash(0));
+    let tls_off = (20_000, FOR_GOOD, EditNode(0, NodeEdit::Tls(Unsupported)));
+    for (c_nodes, change) in [
+        (0, vec![reboot()]),
+        (0, vec![tls_off, reboot()]),
+        (0, vec![(20_000, FOR_GOOD, Nat(0)), reboot()]),
+        (0, vec![(20_000, 1, Reset(0))]),
+        (1, vec![reboot()]),
+        (2, vec![reboot()]),
+    ] {
+        let steps = [
+            (19_000, FOR_GOOD, NewUplink(0)),
+            (70_000, FOR_GOOD, Crash(1)),
+        ];
+        let mut plan = plan(
+            "on",
+            Supported,
+            &[&steps[..1], &change, &steps[1..]].concat(),
+        );
+        plan.c_nodes = c_nodes;
+        let outcome = recovers(&plan, &[1]);
+        let mut later = (outcome.trace.iter()).skip_while(|line| !line.contains("Crash(1)"));
+        assert!(!later.any(|line| line.contains("quorate: false")), "{plan}");
+    }
 }
 
 #[test]
-fn copy_with_same_names_waits_for_real_grants() {
-    for kind in [RestartServer, CrashServer] {
-        for length in [500, 3_000] {
-            let plan = with_same_names(&[(20_000, length, kind.clone())]);
-            assert!(!has_admitted_namesake(&recovers(&plan, &[1, 2])), "{plan}");
-        }
-    }
-    assert!(has_admitted_namesake(&run(&with_same_names(&blackout(
-        30_000
-    )))));
-}
-
-#[test]
-fn copy_with_c_daemon_is_not_recognised() {
+fn copy_with_c_daemon_stays_out() {
     let plan = plan("on", Required, &[(20_000, 40_000, Crash(1))]);
-    let outcome = run(&with_namesakes(plan, true, true));
-    assert_eq!(outcome.skipped, Some(Skip::MixedClusters));
+    let outcome = recovers(&with_namesakes(plan, true, true), &[1, 2]);
+    assert!(!has_admitted_namesake(&outcome));
 }
 
 #[test]
@@ -216,7 +243,7 @@ fn cluster_with_new_addresses_gets_vote_again() {
     let steps = [(20_000, 5_000, Renumber), (30_000, FOR_GOOD, Crash(1))];
     for tls in ["off", "required"] {
         let outcome = recovers(&plan(tls, Supported, &steps), &[1]);
-        assert!(logs(&outcome, "shares no ring address"));
+        assert!(logs(&outcome, "is not recognised as a node"));
     }
 }
 

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 /// Kind of a file with settings.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Kind {
-    /// The ring addresses of the clusters.
+    /// The known nodes of the clusters.
     Registry,
     /// The names of the clusters that were connected.
     Connected,

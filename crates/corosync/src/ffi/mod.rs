@@ -1,5 +1,5 @@
-//! Bindings to libvotequorum, libcmap, libcpg and libcfg, loaded at run time. All `unsafe` code of
-//! this crate is here.
+//! Bindings to libvotequorum, libcmap and libcpg, loaded at run time. All `unsafe` code of this
+//! crate is here.
 //!
 //! Threads, retries and the meaning of notifications are handled by the callers. The types have
 //! safe methods, because:
@@ -9,15 +9,13 @@
 //! - No Rust pointer is stored by corosync. Callbacks run inside `dispatch`, on the calling thread.
 //!   They append a copy to a thread-local queue, which `dispatch` returns.
 //!
-//! [C: votequorum.h, cmap.h, cpg.h, cfg.h; ABI of corosync 3]
+//! [C: votequorum.h, cmap.h, cpg.h; ABI of corosync 3]
 
-mod cfg;
 mod cmap;
 mod cpg;
 mod nameless;
 mod votequorum;
 
-pub use cfg::Cfg;
 pub use cmap::{Cmap, Track};
 pub use cpg::Cpg;
 pub use nameless::NamelessDevice;

@@ -1,4 +1,3 @@
-use super::ring_addresses;
 use super::thread::Connection;
 use crate::ffi::{Cmap, ConnectFault, Track};
 use crate::{CsError, Event, FollowFault, Service};
@@ -82,7 +81,7 @@ impl CmapClient {
         }
     }
 
-    /// Reads all keys used by the daemon, and the ring addresses.
+    /// Reads all keys used by the daemon.
     pub(super) fn snapshot(&mut self) -> Result<CmapSnapshot, CsError> {
         let mut snapshot = CmapSnapshot::default();
         let cmap = self.connected()?;
@@ -93,15 +92,6 @@ impl CmapClient {
                     snapshot.set(key, value);
                 }
             }
-        }
-        match ring_addresses::read(&snapshot) {
-            Ok(addresses) => snapshot.ring_addresses = addresses,
-            // The vote must not depend on them.
-            Err(fault) => tell!(
-                Warning,
-                "The arbiter cannot tell this node from a copy, because corosync has not returned \
-                 the ring addresses: {fault}"
-            ),
         }
         Ok(snapshot)
     }

@@ -52,6 +52,8 @@ impl GroupClient {
                     "Can't join the process group of corosync: {fault}. This node will need an arbiter to coordinate a change \
                      of arbiters with the other nodes"
                 );
+                // The receiver is dropped at shutdown.
+                let _ = self.events.send(Event::NoGroup);
             })
             .ok();
     }

@@ -8,7 +8,6 @@ mod cmap;
 mod cmap_thread;
 mod group;
 mod registrar;
-mod ring_addresses;
 mod stalled_ring;
 mod thread;
 mod votequorum;

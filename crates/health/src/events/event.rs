@@ -119,7 +119,8 @@ pub enum EventKind {
     },
     /// A node reported to the server that it gained or lost quorum.
     QuorumReported { quorum: &'static str },
-    /// A node has reported other ring addresses than those that the server knew for its cluster.
+    /// A node has connected from another address than last time. Each list has the address that the
+    /// server sees, followed by the node's own one if a NAT hides it.
     AddressesChanged {
         old_addresses: Box<[String]>,
         new_addresses: Box<[String]>,
@@ -246,7 +247,7 @@ impl EventKind {
     }
 
     /// Whether hooks run for this event. They do not run for reports of the membership, the
-    /// configuration, the ring addresses, the quorum and the health.
+    /// configuration, the addresses, the quorum and the health.
     pub const fn runs_hooks(&self) -> bool {
         !matches!(
             self,

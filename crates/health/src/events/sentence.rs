@@ -95,9 +95,9 @@ impl fmt::Display for Event {
                 new_addresses,
             } => write!(
                 f,
-                "The ring addresses of cluster {cluster} have changed from {} to {}",
-                old_addresses.join(", "),
-                new_addresses.join(", ")
+                "The address of {first} has changed from {} to {}",
+                old_addresses.join(" for "),
+                new_addresses.join(" for ")
             ),
             EventKind::HeuristicsChanged => write!(
                 f,

@@ -2,8 +2,8 @@
 
 use super::{CLEAN_STOP, Event, EventKind, NO_VOTE};
 use libqdevice::base::{
-    AboutNode, Change, ClusterName, DisconnectReason, Heuristics, NodeId, RejectReason,
-    RingAddresses, RingId, Time, Trigger, Vote, VoteReason,
+    AboutNode, Change, ClusterName, DisconnectReason, Heuristics, NodeAddresses, NodeId,
+    RejectReason, RingId, Time, Trigger, Vote, VoteReason,
 };
 use libqdevice::server::{ClientInfo, Notice, Refusal, VoteChange};
 use std::collections::BTreeMap;
@@ -145,16 +145,16 @@ pub fn server_events(notice: &Notice) -> Vec<Event> {
                 .into()
             }]
         }
-        Notice::AddressesChanged { cluster, addresses } => {
-            let list = |all: &RingAddresses| all.ips().map(|ip| ip.to_string()).collect();
-            vec![Event {
-                cluster: Some(cluster.clone()),
-                ..EventKind::AddressesChanged {
-                    old_addresses: list(&addresses.old),
-                    new_addresses: list(&addresses.new),
-                }
-                .into()
-            }]
+        Notice::AddressesChanged(client, addresses) => {
+            let list = |node: NodeAddresses| {
+                let both = [node.host].into_iter().chain(node.behind_nat());
+                both.map(|address| address.to_string()).collect()
+            };
+            let change = EventKind::AddressesChanged {
+                old_addresses: list(addresses.old),
+                new_addresses: list(addresses.new),
+            };
+            vec![of_node(client, change)]
         }
         Notice::WasAbsent(client, absence) => {
             vec![of_node(

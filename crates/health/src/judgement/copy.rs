@@ -26,20 +26,17 @@ pub(crate) fn both_sides(report: &ClusterReport) -> Option<String> {
     ))
 }
 
-/// Gives the ring addresses too if they differ from the hosts, as they do behind a NAT.
+/// Gives the nodes' own addresses too if a NAT hides them.
 fn place(addresses: &ClusterAddresses) -> String {
     let list = |all: &BTreeSet<String>| all.iter().cloned().collect::<Vec<_>>().join(", ");
-    if addresses.ring.is_subset(&addresses.hosts) {
+    if addresses.local.is_empty() {
         list(&addresses.hosts)
     } else {
-        format!(
-            "{} with the ring {}",
-            list(&addresses.hosts),
-            list(&addresses.ring)
-        )
+        let (hosts, local) = (list(&addresses.hosts), list(&addresses.local));
+        format!("{hosts} (locally {local})")
     }
 }
 
 pub(crate) const COPY_FIX: &str = "stop corosync-qdevice on all nodes of the copy, and give that \
     cluster another cluster_name before you start it again. If the original is the one that is \
-    refused, the arbiter admits it about 30 s later";
+    refused, the arbiter admits it about 20 s later";

@@ -49,8 +49,9 @@ impl ExclusionAdvice for Exclusion {
                 ))
                 .or(rename),
             Rule::OtherAddresses => by_hand(
-                "if all addresses of this cluster have changed, wait: the arbiter admits it about \
-                 30 s after the last node with the old addresses has disconnected",
+                "if this node is new or has changed its address or its tls setting, wait: the \
+                 arbiter admits it when it joins the other nodes, or about 20 s after they have \
+                 lost the vote",
             )
             .or(rename),
         }

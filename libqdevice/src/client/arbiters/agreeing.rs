@@ -17,7 +17,7 @@ use crate::client::event::{Action, PROCESS_GROUP};
 use crate::client::guard::{Guard, Quorum};
 use crate::client::link::ServerLink;
 use crate::client::local::{Agreed, Local};
-use crate::wire::{Announcement, Relay};
+use crate::wire::{Announcement, GroupText, Relay};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// State of the agreement protocol on this node.
@@ -360,8 +360,13 @@ impl Agreeing {
         let group = self.group.iter_mut().map(|group| (&PROCESS_GROUP, group));
         for (server, channel) in self.channels.iter_mut().chain(group) {
             if channel.last_sent.replace(own.number) != Some(own.number) {
+                let text = if *server == PROCESS_GROUP {
+                    GroupText::of(own, turn.local.run)
+                } else {
+                    own.to_text()
+                };
                 let relay = Relay {
-                    text: Some(own.to_text()),
+                    text: Some(text),
                     ..Relay::default()
                 };
                 turn.guard.announce(*server, relay);

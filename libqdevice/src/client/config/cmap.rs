@@ -1,4 +1,3 @@
-use crate::base::RingAddresses;
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
@@ -33,8 +32,6 @@ impl From<&str> for CmapValue {
 pub struct CmapSnapshot {
     keys: BTreeMap<String, CmapValue>,
     addresses: BTreeMap<String, Ipv4Addr>,
-    /// The addresses behind the nodes' `ringN_addr`. corosync knows them, but cmap only has names.
-    pub ring_addresses: RingAddresses,
 }
 
 impl CmapSnapshot {

@@ -205,7 +205,7 @@ impl ClientConfig {
             names: node_names(cmap),
             node_votes: node_votes(cmap),
             about: about_node(cmap),
-            profile: profile(cmap)?,
+            profile: NodeProfile::new(tls(cmap)?),
             heuristics,
             start_keys: StartKeys::from_cmap(cmap),
             notices,
@@ -329,7 +329,7 @@ impl ClusterConfig {
             expected_votes: expected_votes(cmap),
             wait_for_all: wait_for_all(cmap),
             about: about_node(cmap),
-            profile: profile(cmap).ok(),
+            profile: tls(cmap).ok().map(NodeProfile::new),
             timeouts,
             ring_time: ring_time(cmap),
             heartbeat: heartbeat(normal, settings, &mut Vec::new()),
@@ -339,13 +339,6 @@ impl ClusterConfig {
             notices,
         })
     }
-}
-
-fn profile(cmap: &CmapSnapshot) -> Result<NodeProfile, ConfigFault> {
-    let configured = node_addresses(cmap);
-    let words = configured.iter().map(|(_, address)| address.as_str());
-    let addresses = cmap.ring_addresses.with_names(words);
-    Ok(NodeProfile::new(tls(cmap)?, addresses))
 }
 
 fn about_node(cmap: &CmapSnapshot) -> AboutNode {

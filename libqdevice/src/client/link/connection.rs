@@ -162,6 +162,9 @@ impl Connection {
                 };
                 handshake.on_tls_up(best, &self.host, turn);
             }
+            (Phase::Handshake(handshake, _), Link::LocalAddress(address)) => {
+                handshake.on_local_address(address);
+            }
             (Phase::Handshake(handshake, _), Link::Certified(id)) => handshake.on_certified(id),
             (Phase::Handshake(handshake, until), Link::Received(Ok(message))) => {
                 *until = handshake.deadline_after_reply(turn).max(*until);

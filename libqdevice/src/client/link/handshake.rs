@@ -20,6 +20,7 @@ use crate::wire::{
     Init, InitReply, LeaseUpdate, Message, MsgType, OptType, Plain, PreInit, PreInitReply,
     algorithm_number,
 };
+use std::net::IpAddr;
 
 /// A connection on which the server has not accepted this node yet.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -36,6 +37,7 @@ pub(super) struct Handshake {
     pace: Pace,
     /// Profile for INIT. The session reports any later change.
     profile: NodeProfile,
+    local_address: Option<IpAddr>,
 }
 
 /// The last message sent.
@@ -77,6 +79,7 @@ impl Handshake {
             },
             pace: Pace::default(),
             profile: config.profile.clone(),
+            local_address: None,
         }
     }
 
@@ -221,6 +224,10 @@ impl Handshake {
         }
     }
 
+    pub(super) const fn on_local_address(&mut self, address: IpAddr) {
+        self.local_address = Some(address);
+    }
+
     pub(super) const fn on_certified(&mut self, id: u64) {
         self.certified = ServerIdentity::Known(id);
     }
@@ -230,6 +237,7 @@ impl Handshake {
             config,
             membership,
             run,
+            peer_runs,
             agreed,
             ..
         } = turn.local;
@@ -259,6 +267,8 @@ impl Handshake {
             lease: all_use_leases.then_some(LeaseUpdate::OnAllNodes),
             node_names: config.names.clone(),
             profile: Some(self.profile.clone()),
+            local_address: self.local_address,
+            peer_processes: peer_runs.as_ref().map(|it| it.values().copied().collect()),
         }));
         self.sent_at = turn.now;
         let lease = Lease::new(heartbeat, turn.now);

@@ -397,7 +397,7 @@ impl Session {
         self.send_quorum(if is_extended { absence } else { None }, turn);
     }
 
-    /// Reports the TLS setting and the ring addresses if a reload has changed them.
+    /// Reports the TLS setting if a reload has changed it.
     pub(super) fn update_profile(&mut self, turn: &mut Turn<'_>) {
         let profile = &turn.local.config.profile;
         if self.server.relay && self.profile != *profile {

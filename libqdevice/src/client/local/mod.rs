@@ -4,12 +4,12 @@ pub(super) mod membership;
 pub(super) mod running_votes;
 
 use super::config::ClientConfig;
-use crate::base::{ConfiguredVotes, Millis, NodeList, Quorate, RingId, Vote, vote_times};
+use crate::base::{ConfiguredVotes, Millis, NodeId, NodeList, Quorate, RingId, Vote, vote_times};
 use crate::vote::WaitForAll;
 use crate::wire::is_same_host;
 use membership::Membership;
 use running_votes::RunningVotes;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Configuration and corosync state of this node. The guard and the policy read it, but only the
 /// `node` module changes it.
@@ -22,6 +22,11 @@ pub struct Local {
     pub(super) membership: Membership,
     /// Random number that identifies this process.
     pub(super) run: u64,
+    /// The last `run` that each other node has sent to the process group. It stays when that node
+    /// leaves, because a node may have to prove in a split that it belongs to the cluster.
+    ///
+    /// `None` if this node does not use the process group.
+    pub(super) peer_runs: Option<BTreeMap<NodeId, u64>>,
     /// `None` if this node takes no part in the agreement.
     pub(super) agreed: Option<Agreed>,
     /// Whether the node still waits for the others after `join`.
@@ -66,6 +71,7 @@ impl Local {
                 ..Membership::default()
             },
             run,
+            peer_runs: None,
             agreed: None,
             is_joining: false,
             lacks_servers: false,

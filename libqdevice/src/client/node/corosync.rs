@@ -12,6 +12,7 @@ use crate::client::link::{OldVote, ReloadedNodes, ServerLink};
 use crate::client::policy::heuristics::{Purpose, Runs};
 use crate::client::reason::Reason;
 use crate::vote::{StrategyFault, VoteFacts};
+use crate::wire::GroupText;
 
 impl Node {
     pub(super) fn on_corosync(
@@ -78,7 +79,11 @@ impl Node {
                     agreeing.on_group(members);
                 }
             }
+            Corosync::NoGroup => local.peer_runs = None,
             Corosync::Announced { node, text } => {
+                if let (true, Some(runs)) = (node != local.config.node, &mut local.peer_runs) {
+                    runs.extend(GroupText::process_in(&text).map(|run| (node, run)));
+                }
                 if let Some(agreeing) = &mut parts.agreeing {
                     agreeing.on_group_text(node, &text, &mut self.shared.turn(now, output));
                 }

@@ -17,7 +17,7 @@ use super::local::Local;
 use crate::base::{Protection, Time};
 use crate::vote::{StrategyFault, VoteFacts};
 use routing::{End, Parts};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// State machine of one cluster node, including the links to its servers.
 ///
@@ -111,6 +111,7 @@ impl Node {
             &mut self.shared.turn(Time::default(), output),
         );
         self.shared.local.agreed = Some(agreeing.agreed());
+        self.shared.local.peer_runs = Some(BTreeMap::new());
         self.parts.agreeing = Some(agreeing);
         self.note_several_servers();
         self

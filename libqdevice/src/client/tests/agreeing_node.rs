@@ -8,7 +8,8 @@ use crate::client::{
     self, Action, ClientConfig, Corosync, Event, Link, StartFacts, StoredAgreement,
 };
 use crate::wire::{
-    Agreement, Announcement, Arbiter, Echo, LeaseUpdate, Message, MsgType, OptType, Relay,
+    Agreement, Announcement, Arbiter, Echo, GroupText, Init, LeaseUpdate, Message, MsgType,
+    OptType, Relay,
 };
 use std::collections::BTreeSet;
 
@@ -29,6 +30,9 @@ pub(super) struct Node {
     pub(super) has_remembered_tls: bool,
     /// Texts for the other node, with the indexes of the servers.
     pub(super) texts: Vec<(usize, Announcement)>,
+    /// Process numbers in those texts, with the indexes of the servers.
+    pub(super) sent_processes: BTreeSet<(usize, Option<u64>)>,
+    pub(super) last_init: Option<Init>,
     pub(super) votes: Vec<bool>,
     /// Ids that the daemon has stored, with the indexes of the servers.
     pub(super) remembered: Vec<(usize, u64)>,
@@ -61,6 +65,8 @@ impl Node {
             certified_id: None,
             has_remembered_tls: false,
             texts: Vec::new(),
+            sent_processes: BTreeSet::new(),
+            last_init: None,
             votes: Vec::new(),
             remembered: Vec::new(),
             has_reported_vote: false,
@@ -97,7 +103,10 @@ impl Node {
             match action {
                 Action::StoreAgreement(state) => storing = Some(state),
                 Action::Confirm(Message::Relay(relay)) => {
-                    let text = Announcement::from_text(&relay.text.unwrap()).unwrap();
+                    let text = relay.text.unwrap();
+                    self.sent_processes
+                        .insert((server, GroupText::process_in(&text)));
+                    let text = Announcement::from_text(&text).unwrap();
                     assert_eq!(text.agreement, self.stored.agreement, "not stored");
                     self.texts.push((server, text));
                 }
@@ -107,6 +116,9 @@ impl Node {
                 Action::Cast { vote, .. } => self.votes.push(vote),
                 Action::Send(message) => {
                     self.seq = message.seq().unwrap_or(self.seq);
+                    if let Message::Init(init) = &message {
+                        self.last_init = Some(init.clone());
+                    }
                     if let Message::NodeList(list) = message {
                         self.has_reported_vote |= list.lease == Some(LeaseUpdate::Kept);
                     }

@@ -3,10 +3,10 @@
 use super::agreeing_node::{Node, agreed_on, set};
 use super::harness::{Bench, OTHER_RING, config_with_servers, preinit_reply, report_of};
 use crate::base::{NodeId, NodeList, TlsSupport, Vote};
-use crate::client::{Corosync, Event, Link, PROCESS_GROUP, StoredAgreement};
+use crate::client::{Corosync, Event, Link, LinkFault, PROCESS_GROUP, StoredAgreement};
 use crate::report::{AwaitedFor, AwaitedNode};
 use crate::vote::WaitForAll;
-use crate::wire::{Announcement, LeaseUpdate, Message, Relay};
+use crate::wire::{Announcement, GroupText, LeaseUpdate, Message, Relay};
 
 pub(super) fn join(node: &mut Node, members: &[u32]) {
     let members = members.iter().copied().map(NodeId).collect();
@@ -275,4 +275,39 @@ fn report_has_announcements_of_members_only() {
         report(both, |one| one.wanted = set(&[("b", 6)])),
         (None, two)
     );
+}
+
+#[test]
+fn process_number_never_takes_the_relay() {
+    let node = second_node(0);
+    let expected = [(0, None), (PROCESS_GROUP, Some(7))];
+    assert_eq!(node.sent_processes, expected.into());
+}
+
+#[test]
+fn init_names_only_processes_from_the_group() {
+    let text = |process| GroupText::of(&Announcement::default(), process);
+    let mut node = second_node(0);
+    assert_eq!(node.last_init.take().unwrap().peer_processes, Some(vec![]));
+    for (id, process) in [(1, 10), (1, 11), (2, 7)] {
+        let (id, text) = (NodeId(id), text(process));
+        node.handle(Event::Corosync(Corosync::Announced { node: id, text }));
+    }
+    let relay = Relay {
+        node: Some(NodeId(1)),
+        text: Some(text(12)),
+        ..Relay::default()
+    };
+    node.receive(0, Message::Relay(relay));
+    // The numbers outlast a split.
+    join(&mut node, &[2]);
+    let reconnect = |node: &mut Node| {
+        node.link(0, Link::Down(LinkFault::Closed));
+        node.wait(4_000);
+        node.connect(0, 6);
+        node.last_init.take().unwrap().peer_processes
+    };
+    assert_eq!(reconnect(&mut node), Some(vec![11]));
+    node.handle(Event::Corosync(Corosync::NoGroup));
+    assert_eq!(reconnect(&mut node), None);
 }

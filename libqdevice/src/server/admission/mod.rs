@@ -1,9 +1,13 @@
 //! Limits on connections, and the messages that lead to admission: PREINIT, STARTTLS and INIT. [C:
 //! qnetd-client-msg-received.c]
 
+mod evidence;
 mod init;
+mod rules;
 
+pub(super) use evidence::Situation;
 pub(super) use init::{check_init, init_reply};
+pub(super) use rules::decide;
 
 use super::connections::Connection;
 use super::context::Turn;

@@ -1,10 +1,10 @@
 //! A client that asks to join a cluster, and the extensions that it supports.
 
-use super::place::Place;
-use crate::base::{Algorithm, Millis, NodeId, Protection, RingAddresses, RingId, TieBreaker};
+use crate::base::{Algorithm, Millis, NodeAddresses, NodeId, Protection, RingId, TieBreaker};
 use crate::server::{PeerId, ServerConfig};
 use crate::vote::guard::{ClientKind, FirstNode};
 use crate::wire::{Init, LeaseUpdate, MsgType, OptType};
+use std::net::IpAddr;
 use std::sync::Arc;
 
 /// Client whose INIT is complete and valid.
@@ -35,30 +35,26 @@ impl Candidate<'_> {
         }
     }
 
-    /// Returns the ring addresses of the client's cluster. `None` if it has sent none.
-    pub(in crate::server) fn ring_addresses(&self) -> Option<&RingAddresses> {
-        self.init.profile.as_ref()?.ring_addresses()
-    }
-
     pub(in crate::server) fn is_verified(&self) -> bool {
         self.protection == Protection::Verified
     }
 
-    pub(in crate::server) fn place(&self) -> Place<'_> {
-        Place::new(&self.address, self.ring_addresses())
+    pub(in crate::server) fn addresses(&self) -> NodeAddresses {
+        let host = self.address.rsplit_once(':').map(|(host, _)| host.parse());
+        // Addresses that cannot be told apart admit the client, as the C server does.
+        let host: IpAddr = host.and_then(Result::ok).unwrap_or([0; 4].into());
+        NodeAddresses {
+            host: host.to_canonical(),
+            local: self.init.local_address,
+        }
     }
 
-    /// Whether the client is a C node with `2nodelms`, which keeps its vote without a connection.
-    ///
-    /// Such a node must stay connected even if it lacks the certificate, because a restarted
-    /// server would otherwise give the vote to the other node as well.
-    pub(in crate::server) fn keeps_vote_alone(&self) -> bool {
-        self.kind() == ClientKind::CWithTwoNodeLms
-            && self.init.profile.is_none()
-            && !lists_relay(self.init)
+    /// Whether the client exchanges process numbers with its peers through corosync.
+    pub(in crate::server) const fn can_prove(&self) -> bool {
+        self.init.peer_processes.is_some()
     }
 
-    pub(super) fn kind(&self) -> ClientKind {
+    pub(in crate::server) fn kind(&self) -> ClientKind {
         if lists_option(self.init, OptType::Lease) {
             ClientKind::Leased
         } else if self.algorithm == Algorithm::TwoNodeLms {

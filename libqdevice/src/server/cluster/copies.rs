@@ -1,12 +1,10 @@
 //! Clients that have the certificate of a cluster, but are refused as copies of its nodes. The
 //! server cannot know which side is the copy, so it reports them. No decision depends on this.
 
-use super::place::Place;
 use super::{Candidate, Cluster, MAX_NODES};
-use crate::base::{Millis, NodeId, RingAddresses, Time};
+use crate::base::{Millis, NodeAddresses, NodeId, Time};
 use crate::report::{ClusterAddresses, RefusedCopy};
 use std::collections::BTreeMap;
-use std::net::IpAddr;
 
 /// Last refused attempt for each node id.
 #[derive(Debug, Clone, Default)]
@@ -14,8 +12,7 @@ pub(in crate::server) struct Copies(BTreeMap<NodeId, Attempt>);
 
 #[derive(Debug, Clone)]
 struct Attempt {
-    host: IpAddr,
-    addresses: Option<RingAddresses>,
+    addresses: NodeAddresses,
     at: Time,
     /// Time after which the client has evidently stopped trying.
     ends_at: Time,
@@ -24,7 +21,7 @@ struct Attempt {
 }
 
 impl Copies {
-    /// Records a client that has other addresses than the connected nodes, or the id of one.
+    /// Records a client that must wait for the connected nodes, or has the id of one.
     ///
     /// `heard_at` is the time of their last message. The client is a copy once they have spoken
     /// between two of its attempts.
@@ -37,13 +34,12 @@ impl Copies {
         self.0.retain(|_, attempt| attempt.ends_at > now);
         let last = self.0.get(&client.node);
         let has_room = last.is_some() || self.0.len() < MAX_NODES;
-        let (Some(host), true) = (client.place().host, client.is_verified() && has_room) else {
+        if !client.is_verified() || !has_room {
             return;
-        };
+        }
         let pause = Millis(client.heartbeat.0.saturating_mul(4)).max(MIN_PAUSE);
         let attempt = Attempt {
-            host,
-            addresses: client.ring_addresses().cloned(),
+            addresses: client.addresses(),
             at: now,
             ends_at: now.after(pause),
             is_copy: last.is_some_and(|last| last.is_copy || heard_at > last.at),
@@ -53,7 +49,7 @@ impl Copies {
 
     pub(super) fn on_admitted(&mut self, client: &Candidate<'_>) {
         self.0.retain(|node, attempt| {
-            (*node, Some(attempt.host)) != (client.node, client.place().host)
+            (*node, attempt.addresses) != (client.node, client.addresses())
         });
     }
 }
@@ -66,11 +62,8 @@ impl Cluster {
             .filter(|it| it.is_copy && it.ends_at > now)
             .peekable();
         current.peek()?;
-        let refused = current.map(|attempt| Place {
-            host: Some(attempt.host),
-            ring_addresses: attempt.addresses.as_ref(),
-        });
-        let connected = self.sessions().map(|(_, session)| session.place());
+        let refused = current.map(|attempt| attempt.addresses);
+        let connected = self.sessions().map(|(_, session)| session.addresses);
         Some(RefusedCopy {
             connected: addresses_of(connected),
             refused: addresses_of(refused),
@@ -78,15 +71,11 @@ impl Cluster {
     }
 }
 
-fn addresses_of<'a>(places: impl Iterator<Item = Place<'a>>) -> ClusterAddresses {
+fn addresses_of(nodes: impl Iterator<Item = NodeAddresses>) -> ClusterAddresses {
     let mut all = ClusterAddresses::default();
-    for place in places {
-        all.hosts.extend(place.host.map(|host| host.to_string()));
-        let ring = place
-            .ring_addresses
-            .into_iter()
-            .flat_map(RingAddresses::ips);
-        all.ring.extend(ring.map(|ip| ip.to_string()));
+    for node in nodes {
+        all.hosts.insert(node.host.to_string());
+        all.local.extend(node.behind_nat().map(|it| it.to_string()));
     }
     all
 }

@@ -4,14 +4,11 @@
 mod announce;
 mod candidate;
 mod copies;
-mod peers;
-mod place;
 mod relay;
 mod requests;
 mod session;
 
 pub(super) use candidate::{Candidate, lists_option, lists_relay, server_id_for};
-pub(super) use place::Place;
 pub use relay::NoTakeOver;
 pub(super) use requests::Request;
 pub(super) use session::Session;
@@ -21,7 +18,7 @@ use super::diagnostics::ClusterHistory;
 use super::{ClientInfo, Notice, PeerId, Refusal, VoteChange};
 use crate::base::{
     Algorithm, ClusterName, Diagnostic, DisconnectReason, Millis, NodeId, NodeNames, Protection,
-    RingId, TieBreaker, Time, VoteReason, vote_times,
+    TieBreaker, Time, VoteReason, vote_times,
 };
 use crate::vote::guard::{BlockingGrant, ConnectionEnd, Contact, Guard, GuardStore, SavedCluster};
 use crate::vote::{Finding, Judge, Member, Members};
@@ -108,12 +105,7 @@ impl Cluster {
     /// Checks a new node, in the same order as the C program.
     /// [C: qnetd-client-msg-received.c, `qnetd_client_msg_received_init_check_new_client`]
     pub(super) fn check(&self, candidate: &Candidate<'_>) -> Result<(), Refusal> {
-        if candidate.tie_breaker != self.tie_breaker {
-            return Err(Refusal::TieBreakerDiffers);
-        }
-        if candidate.algorithm != self.algorithm {
-            return Err(Refusal::AlgorithmDiffers);
-        }
+        self.check_rules(candidate)?;
         if self.members.contains_key(&candidate.node) {
             return Err(Refusal::DuplicateNodeId);
         }
@@ -121,6 +113,21 @@ impl Cluster {
             return Err(Refusal::TooManyNodes);
         }
         Ok(())
+    }
+
+    pub(super) fn check_rules(&self, candidate: &Candidate<'_>) -> Result<(), Refusal> {
+        if candidate.tie_breaker != self.tie_breaker {
+            return Err(Refusal::TieBreakerDiffers);
+        }
+        if candidate.algorithm != self.algorithm {
+            return Err(Refusal::AlgorithmDiffers);
+        }
+        Ok(())
+    }
+
+    /// See [`Guard::disown`].
+    pub(super) fn disown_grant(&mut self, node: NodeId) {
+        self.guard.disown(node);
     }
 
     /// Adds a node that has passed [`check`](Self::check).
@@ -271,6 +278,10 @@ impl Cluster {
         &self.name
     }
 
+    pub(super) const fn algorithm(&self) -> Algorithm {
+        self.algorithm
+    }
+
     pub(super) const fn guard(&self) -> &Guard {
         &self.guard
     }
@@ -315,8 +326,12 @@ impl Cluster {
         Some(self.sessions.get(&node)?.peer)
     }
 
-    pub(super) fn ring_of(&self, node: NodeId) -> Option<RingId> {
-        Some(self.members.get(&node)?.ring)
+    pub(super) fn members(&self) -> impl Iterator<Item = (NodeId, &Member)> {
+        self.members.iter().map(|(&id, member)| (id, &**member))
+    }
+
+    pub(super) fn member(&self, node: NodeId) -> Option<&Member> {
+        self.members.get(&node).map(Box::as_ref)
     }
 
     /// Returns the description of a connected node for log and events.

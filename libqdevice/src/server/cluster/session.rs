@@ -1,8 +1,7 @@
-use super::candidate::{Candidate, lists_option};
-use super::place::Place;
-use crate::base::{Diagnostic, Heuristics, NodeProfile, Protection, RingAddresses, Vote};
+use super::candidate::Candidate;
+use crate::base::{Diagnostic, Heuristics, NodeAddresses, NodeProfile, Protection, Vote};
 use crate::server::PeerId;
-use crate::wire::OptType;
+use crate::vote::guard::ClientKind;
 use std::sync::Arc;
 
 /// State of an admitted client, besides the reports that the algorithm judges.
@@ -15,10 +14,8 @@ pub(in crate::server) struct Session {
     pub(super) protection: Protection,
     /// Id of this server for pushed votes, if the client supports it.
     pub(super) server_id: Option<u64>,
-    /// Whether the client supports any extension of the protocol, unlike a C node.
-    is_extended: bool,
-    /// See [`Candidate::keeps_vote_alone`].
-    pub(super) keeps_vote_alone: bool,
+    pub(super) addresses: NodeAddresses,
+    kind: ClientKind,
     /// Latest profile of the client. Boxed, because C nodes have none.
     pub(super) profile: Option<Box<NodeProfile>>,
     pub(super) shown: Shown,
@@ -62,8 +59,8 @@ impl Session {
             address: Arc::clone(&candidate.address),
             protection: candidate.protection,
             server_id: candidate.server_id,
-            is_extended: init.profile.is_some() || lists_option(init, OptType::ServerId),
-            keeps_vote_alone: candidate.keeps_vote_alone(),
+            addresses: candidate.addresses(),
+            kind: candidate.kind(),
             profile: init.profile.clone().map(Box::new),
             shown: Shown::default(),
             farewells: Diagnostic::default(),
@@ -82,21 +79,12 @@ impl Session {
         self.protection
     }
 
-    pub(in crate::server) const fn is_extended(&self) -> bool {
-        self.is_extended
+    pub(in crate::server) const fn kind(&self) -> ClientKind {
+        self.kind
     }
 
     pub(in crate::server) fn profile(&self) -> Option<&NodeProfile> {
         self.profile.as_deref()
-    }
-
-    /// Returns the ring addresses of the client's cluster. `None` if it has sent none.
-    pub(in crate::server) fn ring_addresses(&self) -> Option<&RingAddresses> {
-        self.profile()?.ring_addresses()
-    }
-
-    pub(in crate::server) fn place(&self) -> Place<'_> {
-        Place::new(&self.address, self.ring_addresses())
     }
 
     pub(in crate::server) const fn shown(&self) -> Shown {

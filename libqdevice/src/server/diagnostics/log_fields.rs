@@ -72,7 +72,7 @@ impl Notice {
                 )
             }
             Self::OtherServer(cluster) => (Level::Warning, of_cluster(cluster)),
-            Self::AddressesChanged { cluster, .. } => (Level::Notice, of_cluster(cluster)),
+            Self::AddressesChanged(client, _) => (Level::Notice, of_client(client)),
             Self::Reported {
                 client,
                 ring,

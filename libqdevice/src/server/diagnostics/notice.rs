@@ -1,7 +1,7 @@
 use crate::base::{
-    AboutNode, Absence, Algorithm, Change, ClusterName, DisconnectReason, Heuristics, NodeId,
-    NodeName, NodeNames, Protection, Quorate, RingAddresses, RingId, TieBreaker, TlsMismatch,
-    TlsSupport, Trigger, Vote, VoteReason,
+    AboutNode, Absence, Algorithm, Change, ClusterName, DisconnectReason, Heuristics,
+    NodeAddresses, NodeId, NodeName, NodeNames, Protection, Quorate, RingId, TieBreaker,
+    TlsMismatch, TlsSupport, Trigger, Vote, VoteReason,
 };
 use crate::server::{Cause, Refusal};
 use crate::vote::Finding;
@@ -172,15 +172,8 @@ pub enum Notice {
          arbiter is no longer running, run corosync-qdevice-tool take-over on a connected node"
     )]
     OtherServer(ClusterName),
-    #[error(
-        "The ring addresses of cluster {cluster} have changed from {} to {}",
-        .addresses.old.as_str(),
-        .addresses.new.as_str()
-    )]
-    AddressesChanged {
-        cluster: ClusterName,
-        addresses: Change<RingAddresses>,
-    },
+    #[error("Client {} last connected from {}, and now from {}", .0, .1.old, .1.new)]
+    AddressesChanged(ClientInfo, Change<NodeAddresses>),
     #[error(
         "Cluster {cluster}: vote withheld for up to {millis} ms: disconnected {} may still hold it",
         .names.phrase(*.holder)
@@ -233,7 +226,7 @@ impl Notice {
             | Self::Confirmed { .. }
             | Self::Judged { .. }
             | Self::OtherServer(_)
-            | Self::AddressesChanged { .. }
+            | Self::AddressesChanged(..)
             | Self::HandoverDelayed { .. } => None,
         }
     }

@@ -231,7 +231,6 @@ impl Server {
 fn version_of(session: &Session) -> String {
     match session.profile() {
         Some(profile) => profile.version.to_string(),
-        None if session.is_extended() => "4.0.0-rc.10 or older".to_owned(),
         None => "C".to_owned(),
     }
 }

@@ -2,7 +2,8 @@
 
 use super::Parts;
 use crate::base::{ClusterName, NodeId, TlsSupport};
-use crate::server::cluster::{Candidate, lists_option, lists_relay, server_id_for};
+use crate::server::admission::{Situation, decide};
+use crate::server::cluster::{Candidate, Cluster, lists_option, lists_relay, server_id_for};
 use crate::server::clusters::ClusterId;
 use crate::server::connections::Connection;
 use crate::server::context::Turn;
@@ -75,10 +76,6 @@ impl Parts {
         let cluster = self
             .add_to_cluster(&name, &candidate, turn)
             .inspect_err(|refusal| self.note_copy(&name, &candidate, *refusal, turn))?;
-        self.register(cluster, candidate.node, turn);
-        if let Some(cluster) = self.clusters.get(cluster) {
-            self.registry.on_admitted(cluster, &candidate);
-        }
         if let Some(connection) = self.connections.get_mut(id) {
             connection.on_admitted(cluster, candidate.node);
         }
@@ -99,34 +96,58 @@ impl Parts {
         turn: &mut Turn<'_>,
     ) -> Result<ClusterId, Refusal> {
         let connected = self.clusters.named(name);
-        let guards = &self.guards;
-        self.registry
-            .check(name, candidate, connected, guards, turn.now, turn.config)?;
-        if let Some(cluster) = connected {
-            let displaced = cluster.displaced_by(candidate, &self.registry.usurped_ids(cluster));
-            self.displace(name, displaced, turn);
-        }
-        self.clusters.admit(name, candidate, &mut self.guards, turn)
-    }
-
-    /// Disconnects clients that are not nodes of the real cluster. Their grants end like those of
-    /// lost nodes.
-    pub(super) fn displace(
-        &mut self,
-        name: &ClusterName,
-        clients: Vec<(NodeId, Refusal)>,
-        turn: &mut Turn<'_>,
-    ) {
-        for (node, reason) in clients {
-            let cluster = self.clusters.named(name);
-            if let Some((peer, ring)) =
-                cluster.and_then(|it| it.peer_of(node).zip(it.ring_of(node)))
-            {
-                self.registry.on_displaced(name, node, ring);
-                self.disconnect(peer, Cause::Excluded(reason), turn);
+        let situation = Situation {
+            now: turn.now,
+            config: turn.config,
+            entry: self.registry.entry(name),
+            cluster: connected,
+            guard: connected.map(Cluster::guard).or(self.guards.closed(name)),
+            unknown_votes: self.guards.unknown_votes(),
+        };
+        let standing = match decide(situation.evidence(candidate)) {
+            Ok(standing) => standing,
+            Err(refusal) => {
+                if refusal.code() == ReplyErrorCode::OtherAddresses {
+                    // If the C server would refuse the client too, its reason is more precise.
+                    connected.map_or(Ok(()), |cluster| cluster.check(candidate))?;
+                    self.registry.on_challenged(name, turn.now);
+                }
+                return Err(refusal);
             }
+        };
+        let has_foreign_grant = situation.has_foreign_grant(candidate, standing);
+        for (node, reason) in situation.displaced_by(candidate, standing) {
+            self.displace(name, node, reason, turn);
         }
         self.close_disconnected(turn);
+
+        let id = self
+            .clusters
+            .admit(name, candidate, &mut self.guards, turn)?;
+        self.clusters.change(id, |cluster| {
+            if has_foreign_grant {
+                cluster.disown_grant(candidate.node);
+            }
+            let change = self.registry.on_admitted(cluster, candidate, turn.config);
+            if let Some((client, addresses)) = cluster.client(candidate.node).zip(change) {
+                turn.tell(Notice::AddressesChanged(client, addresses));
+            }
+        });
+        Ok(id)
+    }
+
+    /// Disconnects a client that is not a node of the real cluster. Its grant can only expire.
+    fn displace(&mut self, name: &ClusterName, node: NodeId, reason: Refusal, turn: &mut Turn<'_>) {
+        self.registry.on_displaced(name, node);
+        let peer = self.clusters.id_of(name).and_then(|id| {
+            self.clusters.change(id, |cluster| {
+                cluster.disown_grant(node);
+                cluster.peer_of(node)
+            })?
+        });
+        if let Some(peer) = peer {
+            self.disconnect(peer, Cause::Excluded(reason), turn);
+        }
     }
 
     /// Records a client for the reports if its refusal suggests that a copy of the cluster exists.
@@ -152,19 +173,6 @@ impl Parts {
                 cluster.copies_mut().on_refused(turn.now, client, heard_at);
             }
         });
-    }
-
-    /// Passes the latest statements of a node to the registry.
-    pub(super) fn register(&mut self, cluster: ClusterId, node: NodeId, turn: &mut Turn<'_>) {
-        let Some(cluster) = self.clusters.get(cluster) else {
-            return;
-        };
-        let session = cluster.session(node);
-        let change = session.and_then(|it| self.registry.learn(cluster, it, turn.config));
-        if let Some(addresses) = change {
-            let cluster = cluster.name().clone();
-            turn.tell(Notice::AddressesChanged { cluster, addresses });
-        }
     }
 
     /// Sends the server's identity to a cluster that met it with `-s off`, once TLS is on and all

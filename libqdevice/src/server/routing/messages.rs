@@ -3,7 +3,7 @@
 use super::Parts;
 use crate::base::{Change, NodeId, Time};
 use crate::server::admission;
-use crate::server::cluster::{Cluster, Request};
+use crate::server::cluster::Request;
 use crate::server::clusters::ClusterId;
 use crate::server::context::Turn;
 use crate::server::refusal::Fault;
@@ -125,34 +125,21 @@ impl Parts {
     ) -> Result<(), Fault> {
         let (cluster, node) = self.admitted_sender(id, kind, turn)?;
         let has_profile = matches!(&request, Request::Relay(relay) if relay.profile.is_some());
-        let is_new = |cluster: &Cluster| !cluster.has_reported_ring(node);
-        let newcomer = self.clusters.get(cluster).is_some_and(is_new);
         let result = self.clusters.change(cluster, |cluster| {
             cluster.on_request(node, request, &mut self.guards, turn)
         });
-        if has_profile {
-            self.register(cluster, node, turn);
-        } else if kind == MsgType::NodeList {
-            self.displace_strangers(cluster, newcomer.then_some(node), turn);
+        if kind == MsgType::NodeList {
             self.reveal_identity(cluster, turn);
         }
-        if has_profile || kind == MsgType::NodeList {
-            if let Some(cluster) = self.clusters.get(cluster) {
+        if let Some(cluster) = self.clusters.get(cluster) {
+            if has_profile {
+                self.registry.on_profile(cluster, node);
+            }
+            if has_profile || kind == MsgType::NodeList {
                 self.registry.require_tls_if_complete(cluster);
-                self.registry.accept_hosts_if_complete(cluster);
             }
         }
         Ok(result.ok_or(Refusal::BeforeInit(kind))??)
-    }
-
-    fn displace_strangers(&mut self, id: ClusterId, newcomer: Option<NodeId>, turn: &mut Turn<'_>) {
-        let Some(cluster) = self.clusters.get(id) else {
-            return;
-        };
-        let strangers = cluster.strangers(newcomer);
-        if !strangers.is_empty() {
-            self.displace(&cluster.name().clone(), strangers, turn);
-        }
     }
 
     fn on_set_option(

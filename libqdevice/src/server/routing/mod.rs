@@ -239,6 +239,7 @@ impl Parts {
             };
             self.clusters.change(cluster, |cluster| {
                 cluster.remove(node, end, connection.contact(), reason, turn);
+                self.registry.on_left(cluster.name(), node);
             });
             last_removed.insert(cluster, node);
         }

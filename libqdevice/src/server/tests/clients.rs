@@ -1,46 +1,60 @@
-//! Clients with and without certificates and ring addresses, for the tests of admission.
+//! Clients with and without certificates and process numbers, for the tests of admission.
 
 use super::*;
 use crate::base::{Algorithm, NodeProfile};
 use crate::server::StoredRegistry;
 use crate::wire::{ReplyErrorCode, algorithm_number};
 
-pub(super) const REAL: &str = "10.0.0.1 10.0.0.2";
-pub(super) const COPY: &str = "10.9.0.1 10.9.0.2";
-
 /// A client of cluster `K`. It has a certificate unless its setting is `tls: off`.
 #[derive(Clone, Copy)]
 pub(super) struct Client {
     pub(super) tls: TlsSupport,
-    /// `None` for a C node.
-    pub(super) addresses: Option<&'static str>,
+    pub(super) program: Program,
     pub(super) algorithm: Algorithm,
-    /// Address from which it connects.
-    pub(super) host: &'static str,
+    /// Last byte of the address that the server sees.
+    pub(super) host: u8,
+    /// Last byte of its own address.
+    pub(super) local: u8,
+    pub(super) process: u64,
+    /// Process of a peer that it has heard.
+    pub(super) heard: Option<u64>,
     pub(super) ring: RingId,
 }
 
-pub(super) const fn ours(tls: TlsSupport, addresses: &'static str) -> Client {
-    Client {
-        tls,
-        addresses: Some(addresses),
-        algorithm: Algorithm::FfSplit,
-        host: "192.0.2.1",
-        ring: RingId::new(1, 4),
-    }
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Program {
+    Ours,
+    /// Our daemon, if it sends neither process numbers nor its address.
+    WithoutProof,
+    C,
 }
 
-pub(super) const REQUIRED: Client = ours(TlsSupport::Required, REAL);
-pub(super) const ON: Client = ours(TlsSupport::Supported, REAL);
-pub(super) const OFF: Client = ours(TlsSupport::Unsupported, REAL);
-pub(super) const STAGING: Client = ours(TlsSupport::Unsupported, COPY);
-pub(super) const CLONE: Client = ours(TlsSupport::Required, COPY);
+pub(super) const ON: Client = Client {
+    tls: TlsSupport::Supported,
+    program: Program::Ours,
+    algorithm: Algorithm::FfSplit,
+    host: 1,
+    local: 1,
+    process: 1,
+    heard: None,
+    ring: RingId::new(1, 4),
+};
+pub(super) const REQUIRED: Client = Client {
+    tls: TlsSupport::Required,
+    ..ON
+};
+pub(super) const OFF: Client = Client {
+    tls: TlsSupport::Unsupported,
+    ..ON
+};
+pub(super) const STAGING: Client = OFF.on_machine(50);
+pub(super) const CLONE: Client = REQUIRED.on_machine(50);
 pub(super) const C_ON: Client = Client {
-    addresses: None,
+    program: Program::C,
     ..ON
 };
 pub(super) const C_OFF: Client = Client {
-    addresses: None,
+    program: Program::C,
     ..OFF
 };
 
@@ -52,11 +66,17 @@ pub(super) enum Outcome {
 }
 use Outcome::{Admitted, ClosedSilently, Refused};
 
-pub(super) const OTHER_ADDRESSES: Outcome = Refused(ReplyErrorCode::OtherAddresses);
+pub(super) const MUST_WAIT: Outcome = Refused(ReplyErrorCode::OtherAddresses);
 
 impl Client {
-    pub(super) const fn from(self, host: &'static str) -> Self {
-        Self { host, ..self }
+    /// Gives the client this number as both addresses and as its process.
+    pub(super) const fn on_machine(self, number: u8) -> Self {
+        Self {
+            host: number,
+            local: number,
+            process: number as u64,
+            ..self
+        }
     }
 
     pub(super) const fn in_ring(self, ring: RingId) -> Self {
@@ -71,33 +91,54 @@ impl Client {
     }
 
     pub(super) fn profile(self) -> Option<NodeProfile> {
-        Some(NodeProfile::new(
-            self.tls,
-            self.addresses?.to_owned().into(),
-        ))
+        (self.program != Program::C).then(|| NodeProfile::new(self.tls))
     }
 
-    /// Connects as `node`. Returns the actions that follow INIT.
-    pub(super) fn init(self, bench: &mut Bench, peer: u64, node: u32) -> Vec<Action> {
+    /// Opens a connection, and returns the INIT with which the client asks to be `node`.
+    pub(super) fn greet(self, bench: &mut Bench, peer: u64, node: u32) -> Message {
         bench.handle(Event::Accepted {
             peer: PeerId(peer),
-            address: format!("{}:{peer}", self.host),
+            address: format!("192.0.2.{}:{peer}", self.host),
         });
         bench.send(peer, preinit("K"));
         if self.tls != TlsSupport::Unsupported {
             bench.send(peer, start_tls(2));
             bench.handle(tls_up(peer, Some("K")));
         }
-        let profile = self.profile();
-        bench.send(
-            peer,
-            Message::Init(Init {
-                profile,
-                algorithm: Some(algorithm_number(self.algorithm)),
-                ring: Some(self.ring),
-                ..init(node)
-            }),
-        )
+        let mut request = match self.program {
+            Program::C => init(node),
+            Program::Ours | Program::WithoutProof => Init {
+                supported_messages: Some(vec![MsgType::Relay.number()]),
+                run: Some(self.process),
+                ..leased(node)
+            },
+        };
+        if self.program == Program::Ours {
+            request.local_address = Some([192, 0, 2, self.local].into());
+            request.peer_processes = Some(self.heard.into_iter().collect());
+        }
+        Message::Init(Init {
+            profile: self.profile(),
+            algorithm: Some(algorithm_number(self.algorithm)),
+            ring: Some(self.ring),
+            ..request
+        })
+    }
+
+    /// Connects as `node`. Returns the actions that follow INIT, without those of the relay.
+    pub(super) fn init(self, bench: &mut Bench, peer: u64, node: u32) -> Vec<Action> {
+        let init = self.greet(bench, peer, node);
+        let mut actions = bench.send(peer, init);
+        actions.retain(|it| {
+            !matches!(
+                it,
+                Action::Send {
+                    message: Message::Relay(_),
+                    ..
+                }
+            )
+        });
+        actions
     }
 
     pub(super) fn connect(self, bench: &mut Bench, peer: u64, node: u32) -> Outcome {

@@ -1,7 +1,9 @@
 //! Tests that drive the whole server.
 
 mod admission;
+mod admission_table;
 mod clients;
+mod copies;
 mod events;
 mod namesakes;
 mod notices;
@@ -13,7 +15,6 @@ mod relay;
 mod reported_facts;
 mod requests;
 mod returning_node;
-mod ring_members;
 mod tls_options;
 mod vote_expiry;
 mod without_token;

@@ -21,17 +21,6 @@ fn connected_certificate_excludes_plain_clients() {
 }
 
 #[test]
-fn certificate_displaces_plain_clients() {
-    let mut bench = server();
-    assert_eq!(C_OFF.connect(&mut bench, 1, 1), Admitted);
-    assert_eq!(STAGING.connect(&mut bench, 2, 2), Admitted);
-    let actions = ON.init(&mut bench, 3, 1);
-    let closed = [1, 2].map(|peer| Action::Close { peer: PeerId(peer) });
-    assert_eq!(actions[..2], closed);
-    assert_eq!(error_of(&actions[2..]), Some(0));
-}
-
-#[test]
 fn invalid_request_displaces_nobody() {
     let mut bench = server();
     assert_eq!(OFF.connect(&mut bench, 1, 1), Admitted);
@@ -91,8 +80,8 @@ fn backup_keeps_addresses_but_not_required_tls() {
     let mut restored = server();
     let backup = bench.server.registry().for_backup();
     restored.server.restore_registry(backup);
-    assert_ne!(CLONE.connect(&mut restored, 1, 1), Admitted);
-    assert_eq!(OFF.connect(&mut restored, 2, 1), Admitted);
+    assert_eq!(CLONE.connect(&mut restored, 1, 1), MUST_WAIT);
+    assert_eq!(OFF.connect(&mut restored, 2, 2), Admitted);
 }
 
 #[test]
@@ -101,12 +90,12 @@ fn tls_is_required_only_once_all_nodes_use_it() {
     for (connected, expected) in [(1, Admitted), (2, requires_tls)] {
         let mut bench = server();
         for node in 1..=connected {
-            assert_eq!(REQUIRED.connect(&mut bench, node.into(), node), Admitted);
-            report_nodes(&mut bench, node.into(), &[1, 2]);
+            REQUIRED.join(&mut bench, node.into(), node, &[1, 2]);
         }
         for node in 1..=connected {
             leave(&mut bench, node.into());
         }
+        bench.advance(60_000);
         assert_eq!(OFF.connect(&mut bench, 3, 2), expected);
     }
 }
@@ -130,7 +119,8 @@ fn c_node_with_2nodelms_stays_beside_certificate() {
         assert_eq!(bench.server.is_complete(&"K".into()), Some(true));
         leave(&mut bench, 1);
         leave(&mut bench, 2);
-        assert_eq!(plain.connect(&mut bench, 3, 1), Admitted);
+        let node = if order[0].tls == plain.tls { 1 } else { 2 };
+        assert_eq!(plain.connect(&mut bench, 3, node), Admitted);
     }
 }
 
@@ -170,14 +160,6 @@ fn claim_of_2nodelms_opens_no_other_cluster() {
 }
 
 #[test]
-fn our_node_with_2nodelms_needs_certificate() {
-    let mut bench = server();
-    assert_eq!(with_2nodelms(ON).connect(&mut bench, 1, 1), Admitted);
-    let refused = Refused(ReplyErrorCode::CertificateInUse);
-    assert_eq!(with_2nodelms(OFF).connect(&mut bench, 2, 2), refused);
-}
-
-#[test]
 fn registry_outlives_shutdown() {
     let mut bench = server();
     REQUIRED.connect_alone(&mut bench, 1);
@@ -191,7 +173,7 @@ fn certificate_alone_does_not_require_tls() {
         let mut bench = server();
         assert_eq!(real.connect(&mut bench, 1, 1), Admitted);
         leave(&mut bench, 1);
-        assert_eq!(OFF.connect(&mut bench, 2, 1), Admitted);
+        assert_eq!(OFF.connect(&mut bench, 2, 2), Admitted);
     }
 }
 
@@ -202,14 +184,16 @@ fn other_tls_setting_ends_requirement() {
     leave(&mut bench, 1);
     assert_eq!(ON.connect(&mut bench, 2, 1), Admitted);
     leave(&mut bench, 2);
-    assert_eq!(OFF.connect(&mut bench, 3, 1), Admitted);
+    bench.advance(60_000);
+    assert_eq!(OFF.connect(&mut bench, 3, 2), Admitted);
 }
 
 #[test]
 fn requirement_lasts_while_one_node_reports_it() {
     let mut bench = server();
     REQUIRED.connect_alone(&mut bench, 1);
-    assert_eq!(ON.connect(&mut bench, 2, 2), Admitted);
+    let heard = Some(REQUIRED.process);
+    assert_eq!(Client { heard, ..ON }.connect(&mut bench, 2, 2), Admitted);
     leave(&mut bench, 1);
     leave(&mut bench, 2);
     // A C node states nothing.
@@ -233,7 +217,8 @@ fn reload_with_tls_off_ends_requirement() {
     report_nodes(&mut bench, 1, &[1]);
     OFF.reload(&mut bench, 1);
     leave(&mut bench, 1);
-    assert_eq!(OFF.connect(&mut bench, 2, 1), Admitted);
+    bench.advance(60_000);
+    assert_eq!(OFF.connect(&mut bench, 2, 2), Admitted);
 }
 
 #[test]
@@ -257,69 +242,6 @@ fn server_without_tls_ignores_requirement() {
     assert_eq!(OFF.connect(&mut bench, 1, 1), Admitted);
     let mut bench = restart(&mut bench, server());
     assert_eq!(OFF.connect(&mut bench, 1, 1), Admitted);
-}
-
-#[test]
-fn copy_is_refused_while_original_is_connected() {
-    for (real, copy) in [(REQUIRED, CLONE), (OFF, STAGING)] {
-        let mut bench = server();
-        assert_eq!(real.connect(&mut bench, 1, 1), Admitted);
-        assert_eq!(copy.connect(&mut bench, 2, 2), OTHER_ADDRESSES);
-        bench.now += 86_400_000;
-        assert_eq!(copy.connect(&mut bench, 3, 2), OTHER_ADDRESSES);
-        assert_eq!(real.connect(&mut bench, 4, 2), Admitted);
-    }
-}
-
-#[test]
-fn common_address_or_no_list_is_admitted() {
-    let mut bench = server();
-    assert_eq!(REQUIRED.connect(&mut bench, 1, 1), Admitted);
-    for (node, client) in [
-        (2, ours(TlsSupport::Required, "10.0.0.1 10.9.0.2")),
-        (3, ours(TlsSupport::Required, "")),
-        (4, C_ON),
-    ] {
-        assert_eq!(client.connect(&mut bench, node.into(), node), Admitted);
-    }
-}
-
-#[test]
-fn known_addresses_have_precedence_after_restart() {
-    let mut bench = server();
-    assert_eq!(REQUIRED.connect(&mut bench, 1, 1), Admitted);
-    let mut bench = restart(&mut bench, server());
-    // The network of the server may have been down for this long.
-    bench.advance(600_000);
-    assert_eq!(CLONE.connect(&mut bench, 1, 1), OTHER_ADDRESSES);
-    assert_eq!(REQUIRED.connect(&mut bench, 2, 1), Admitted);
-    // The copy waits again when the original leaves for the next time.
-    bench.now += 600_000;
-    leave(&mut bench, 2);
-    assert_eq!(CLONE.connect(&mut bench, 3, 1), OTHER_ADDRESSES);
-}
-
-#[test]
-fn cluster_with_new_addresses_is_admitted_later() {
-    let mut bench = server();
-    assert_eq!(REQUIRED.connect(&mut bench, 1, 1), Admitted);
-    leave(&mut bench, 1);
-    assert_eq!(CLONE.connect(&mut bench, 2, 1), OTHER_ADDRESSES);
-    // Four heartbeats of 8 s.
-    bench.advance(31_999);
-    assert_eq!(CLONE.connect(&mut bench, 3, 1), OTHER_ADDRESSES);
-    bench.advance(1);
-    assert_eq!(CLONE.connect(&mut bench, 4, 1), Admitted);
-    leave(&mut bench, 4);
-    assert_eq!(CLONE.connect(&mut bench, 5, 2), Admitted);
-}
-
-#[test]
-fn plain_addresses_do_not_delay_certificate() {
-    let mut bench = server();
-    assert_eq!(STAGING.connect(&mut bench, 1, 1), Admitted);
-    leave(&mut bench, 1);
-    assert_eq!(REQUIRED.connect(&mut bench, 2, 1), Admitted);
 }
 
 #[test]

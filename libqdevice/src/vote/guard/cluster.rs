@@ -121,6 +121,15 @@ impl Guard {
         self.links.insert(node, Box::new(link));
     }
 
+    /// Records that a node's grant belongs to another machine than the next client with its id.
+    ///
+    /// The grant can then only expire, because that client cannot withdraw the other's vote.
+    pub fn disown(&mut self, node: NodeId) {
+        if let Some(holder) = self.holders.get_mut(&node) {
+            holder.is_disowned = true;
+        }
+    }
+
     /// Returns a mutable reference to the [`VoteExpiry`] of a node, or `None` if the node is not
     /// connected.
     pub fn expiry_mut(&mut self, node: NodeId) -> Option<&mut VoteExpiry> {
@@ -185,7 +194,7 @@ impl Guard {
             let has_not_ended =
                 id == node || holder.blocks_until(id, &kept).is_some_and(|end| end > now);
             let counts = holder.until.is_none() || (has_not_ended && !holder.grant.is_unknown());
-            counts && holder.grant.ring != kept.ring
+            counts && (holder.grant.ring != kept.ring || holder.is_disowned)
         });
         if is_vote_elsewhere {
             return false;
@@ -239,11 +248,18 @@ impl Guard {
     /// time until the node disconnects.
     pub(super) fn begin_grant(&mut self, node: NodeId, grant: Grant) {
         self.end_grant(node);
-        let holder = Holder { grant, until: None };
+        let holder = Holder {
+            grant,
+            until: None,
+            is_disowned: false,
+        };
         self.holders.insert(node, Box::new(holder));
     }
 
     fn end_grant(&mut self, node: NodeId) {
+        if self.holder(node).is_some_and(|holder| holder.is_disowned) {
+            return;
+        }
         self.holders.remove(&node);
         if let Some(recovery) = &mut self.recovery {
             recovery.known.insert(node);
@@ -393,6 +409,7 @@ impl Recovery {
                 Box::new(Holder {
                     grant: grant.clone(),
                     until: Some(self.until.into()),
+                    is_disowned: false,
                 })
             });
         }
@@ -431,7 +448,8 @@ impl Guard {
     /// Returns all grant holders except those that are waiting for an ACK in the proposed ring.
     /// That ACK will replace their old grants.
     pub(super) fn rivals(&self) -> impl Iterator<Item = (NodeId, &Holder)> {
-        self.holders().filter(|(node, _)| !self.awaits_ack(*node))
+        self.holders()
+            .filter(|(node, holder)| holder.is_disowned || !self.awaits_ack(*node))
     }
 
     /// Returns the grant that keeps the proposed ring from getting the vote. Only disconnected

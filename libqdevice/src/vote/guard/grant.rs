@@ -58,6 +58,8 @@ pub struct Holder {
     pub grant: Grant,
     /// `None` while the node renews the grant over its connection.
     pub until: Option<Until>,
+    /// See [`Guard::disown`](super::Guard::disown).
+    pub is_disowned: bool,
 }
 
 impl Holder {
@@ -70,7 +72,9 @@ impl Holder {
         let until = self.until?;
         // Ring numbers only grow: a node in a newer ring has left all older ones for good.
         let is_newer = winner.ring.seq > self.grant.ring.seq;
-        if winner.nodes.contains(&node) && (is_newer || winner.ring == self.grant.ring) {
+        if self.is_disowned {
+            Some(until.apart)
+        } else if winner.nodes.contains(&node) && (is_newer || winner.ring == self.grant.ring) {
             None
         } else if is_newer && !self.grant.nodes.is_disjoint(&winner.nodes) {
             Some(until.moved)

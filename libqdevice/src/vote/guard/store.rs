@@ -169,12 +169,14 @@ impl GuardStore {
         }
     }
 
-    /// Whether a node of a disconnected cluster with this heartbeat may still cast the vote.
-    pub fn may_have_grant(&self, now: Time, name: &ClusterName, heartbeat: Millis) -> bool {
-        let known = self.closed.get(name).map(|closed| closed.end);
-        let longest_vote = vote_times::after_restart(heartbeat);
-        let unknown = self.unknown_votes.map(|at| at.after(longest_vote));
-        known.max(unknown).is_some_and(|end| end > now)
+    /// Returns the guard of a cluster without a connection, if it may still have a grant.
+    pub fn closed(&self, name: &ClusterName) -> Option<&Guard> {
+        Some(&self.closed.get(name)?.guard)
+    }
+
+    /// Returns the latest time at which a node may have received an ACK that no guard knows.
+    pub const fn unknown_votes(&self) -> Option<Time> {
+        self.unknown_votes
     }
 
     fn remove(&mut self, name: &ClusterName) -> Option<Closed> {
@@ -222,6 +224,7 @@ impl GuardStore {
         for cluster in saved.clusters {
             let holders = cluster.grants.into_iter().map(|saved| {
                 let holder = Holder {
+                    is_disowned: false,
                     grant: saved.grant,
                     until: Some(Until {
                         moved: now.after(saved.moved.min(longest)),

@@ -73,10 +73,9 @@ fn preinit() -> impl Strategy<Value = PreInit> {
 }
 
 fn profile() -> impl Strategy<Value = Option<NodeProfile>> {
-    let parts = (word(0..3), "[a-z0-9. ]{0,40}", "[a-z0-9.-]{0,20}");
-    of(parts.prop_map(|(tls, addresses, version)| NodeProfile {
+    let parts = (word(0..3), "[a-z0-9.-]{0,20}");
+    of(parts.prop_map(|(tls, version)| NodeProfile {
         tls,
-        addresses: addresses.into(),
         version: version.into(),
     }))
 }
@@ -102,11 +101,14 @@ fn init() -> impl Strategy<Value = Init> {
         of(vec(any::<u8>(), 0..40)),
         vec((any::<u32>(), "[a-z0-9._-]{0,64}"), 0..4),
     );
-    (seq(), of(any::<u64>()), profile(), lists, rest).prop_map(
+    let address = any::<std::net::IpAddr>().prop_map(|address| address.to_canonical());
+    let proof = (of(address), of(vec(any::<u64>(), 0..4)));
+    (seq(), of(any::<u64>()), profile(), proof, lists, rest).prop_map(
         |(
             seq,
             run,
             profile,
+            (local_address, peer_processes),
             lists,
             (node, algorithm, heartbeat, tie_breaker, ring, server_name, names),
         )| {
@@ -127,6 +129,8 @@ fn init() -> impl Strategy<Value = Init> {
                     .map(|(id, name)| (NodeId(id), name.into()))
                     .collect(),
                 profile,
+                local_address,
+                peer_processes,
             }
         },
     )

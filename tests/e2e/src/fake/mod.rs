@@ -187,7 +187,9 @@ impl Corosync for FakeCorosync {
     }
 
     /// Each fake stands alone, as if libcpg were missing.
-    fn join_group(&mut self) {}
+    fn join_group(&mut self) {
+        self.events.push_front(Event::NoGroup);
+    }
 
     fn announce(&mut self, _: Vec<u8>) {}
 

@@ -25,11 +25,11 @@ pub(super) fn reasons() -> [Claim; 7] {
         good("a certificate but nodes with the cluster name", |it| {
             lacks_certificate(it, |host| host.requires_tls)
         }),
-        good("the node shares no ring address", |it| {
-            it.machine().has_new_addresses
+        good("the arbiter does not recognise the node", |it| {
+            it.machine().has_changed
         }),
-        good("the client shares no ring address", |it| {
-            it.truth.has_recent_namesake || it.machine().has_new_addresses
+        good("the client is not recognised as a node", |it| {
+            it.truth.has_recent_namesake || it.machine().has_changed
         }),
     ]
 }
@@ -46,15 +46,15 @@ pub(super) fn advice() -> [Claim; 4] {
         good("if that is this cluster", |it| {
             lacks_certificate(it, |_| true)
         }),
-        good("if all addresses of this cluster has changed", |it| {
-            it.machine().has_new_addresses
+        good("if this node is new or has changed", |it| {
+            it.machine().has_changed
         }),
     ]
 }
 
 /// Whether the arbiter has a reason to refuse the node.
 pub(super) fn is_refused(case: &Case<'_>) -> bool {
-    case.truth.is_kept_out(case.node, case.arbiter) || waits_with_new_addresses(case)
+    case.truth.is_kept_out(case.node, case.arbiter) || waits_after_change(case)
 }
 
 pub(super) fn is_refused_by_any(case: &Case<'_>) -> bool {
@@ -72,8 +72,8 @@ pub(super) fn has_switched_tls(case: &Case<'_>) -> bool {
     hosts.any(|host| host.has_run_without_tls && host.has_run_with_tls)
 }
 
-fn waits_with_new_addresses(case: &Case<'_>) -> bool {
-    case.machine().has_new_addresses
+fn waits_after_change(case: &Case<'_>) -> bool {
+    case.machine().has_changed
         && case.truth.could_connect(case.node, case.arbiter)
         && !case.path().is_connected
 }

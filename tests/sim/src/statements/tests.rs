@@ -97,7 +97,7 @@ fn namesake_is_a_reason_for_five_minutes() {
     }];
     for (now, expected) in [(29_999, false), (339_999, true), (340_000, false)] {
         world.now = now;
-        let phrase = "the client shares no ring address";
+        let phrase = "the client is not recognised as a node";
         assert_eq!(holds(phrase, Speaker::Arbiter(0), &truth(&world)), expected);
     }
 }

@@ -4,7 +4,7 @@ use super::tap::{Notified, Tap};
 use crate::node::Node;
 use crate::plan::FaultKind;
 use crate::world::World;
-use libqdevice::base::TlsSupport;
+use libqdevice::base::{NodeId, TlsSupport};
 use std::ops::Range;
 
 const MAX_NODES: usize = 5;
@@ -77,7 +77,8 @@ pub(super) struct Machine {
     pub(super) is_congested: bool,
     /// Setting with which its daemon has last started.
     pub(super) tls: TlsSupport,
-    pub(super) has_new_addresses: bool,
+    /// Whether it has other addresses than at first, or an arbiter has made it wait.
+    pub(super) has_changed: bool,
     pub(super) paths: [Path; MAX_ARBITERS],
 }
 
@@ -176,6 +177,8 @@ impl Truth {
             if let Some(notified) = tap.notified.get(&index) {
                 truth.nodes[index].add_notifications(node, notified);
             }
+            let mut waiting = world.arbiters.iter().map(|it| &it.owners.waiting);
+            truth.nodes[index].has_changed |= waiting.any(|ids| ids.contains(&NodeId(node.id)));
             // An old message can take the quorum away, and return it within one event.
             truth.nodes[index].is_quorate &= node.lost_quorum_at != world.now;
             truth.nodes[index].is_ring_intact &= world.has_token(index);
@@ -339,7 +342,7 @@ impl Machine {
             has_full_disk: node.full_disk > 0,
             is_congested: node.slow + node.congestion > 0,
             tls: node.tls.running,
-            has_new_addresses: node.ring_file.has_new_addresses(),
+            has_changed: node.ring_file.has_new_addresses(),
             paths,
         }
     }

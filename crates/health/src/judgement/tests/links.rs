@@ -42,7 +42,7 @@ fn rejected_node_does_not_blame_the_server() {
         (
             "other-addresses",
             Code::NameShared,
-            "shares no ring address",
+            "does not recognise the node",
         ),
     ] {
         let mut changes = json!({"link": link("connecting"), "cast": cast("nack")});

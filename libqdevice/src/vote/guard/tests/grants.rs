@@ -212,6 +212,7 @@ fn ended_ring_shortens_its_grants() {
 /// 1 (moved) and 2 (apart).
 fn waits(nodes: &[u32], winner: &Grant) -> Option<u64> {
     let holder = Holder {
+        is_disowned: false,
         grant: ring(10, nodes),
         until: Some(Until {
             moved: at(1),
@@ -262,4 +263,23 @@ fn exits_give_the_vote_without_waiting() {
     };
     let bench = Bench::open(&mut store, 0, test);
     assert_eq!(reply(&bench, 2, &ring(8, &[2]), Vote::Ack), Vote::Ack);
+}
+
+#[test]
+fn disowned_grant_can_only_expire() {
+    let mut bench = split();
+    bench.lose(1);
+    bench.guard.disown(NodeId(1));
+    assert!(!bench.keep(1, &ring(8, &[1])));
+    bench.withdraw(1);
+    bench.leave(1, Farewell::Goodbye);
+    for winner in [ring(8, &[2]), ring(8, &[1]), ring(12, &[1, 2])] {
+        bench.form(&winner);
+        assert_eq!(bench.blocked_until(&winner), Some(12_000));
+        assert_eq!(bench.grant(&winner), NOBODY);
+    }
+    bench.now = at(12_000);
+    assert_eq!(bench.grant(&ring(12, &[1, 2])), [1, 2]);
+    bench.withdraw(1);
+    assert_eq!(bench.holders(), [2]);
 }

@@ -9,6 +9,7 @@ mod namesakes;
 mod neighbour;
 mod ring_members;
 mod turns;
+mod unedited_clones;
 
 use crate::clock::Moment;
 use crate::cluster::{Cluster, EVENT_TIMEOUT};
@@ -74,6 +75,7 @@ pub(super) fn scenarios() -> Vec<Scenario> {
     scenarios.extend(mismatch::scenarios());
     scenarios.extend(namesakes::scenarios());
     scenarios.extend(clones::scenarios());
+    scenarios.extend(unedited_clones::scenarios());
     scenarios.extend(ring_members::scenarios());
     scenarios
 }

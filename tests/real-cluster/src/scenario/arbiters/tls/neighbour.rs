@@ -18,6 +18,7 @@ use crate::votes::Votes;
 use anyhow::{Result, ensure};
 use libqdevice::base::NodeId;
 use std::sync::Arc;
+use std::time::Duration;
 
 /// One node of another cluster with two nodes. It is quorate exactly while it has the vote.
 #[derive(Debug)]
@@ -52,10 +53,16 @@ impl Neighbour {
         let mut node = Node::on(host, cluster.programs(), side, NodeId(id), &votes)?;
         node.start_corosync()?;
         votes.settle("corosync of the other cluster", EVENT_TIMEOUT, |now| {
-            now.node(id).members.len() == 1
+            !now.node(id).members.is_empty()
         })?;
-        node.start_qdevice(cluster.programs(), &["-f".to_owned(), "-d".to_owned()])?;
-        Ok(Self { node, votes })
+        let mut neighbour = Self { node, votes };
+        neighbour.start_qdevice(cluster)?;
+        Ok(neighbour)
+    }
+
+    pub(super) fn start_qdevice(&mut self, cluster: &Cluster) -> Result<()> {
+        let options = ["-f".to_owned(), "-d".to_owned()];
+        self.node.start_qdevice(cluster.programs(), &options)
     }
 
     pub(super) fn wait_for_vote(&self) -> Result<Moment> {
@@ -87,7 +94,7 @@ pub(super) struct Refusal {
     pub(super) of_arbiter: &'static str,
 }
 
-pub(super) fn copy_certificates(cluster: &Cluster, host: &Host) -> Result<()> {
+fn copy_certificates(cluster: &Cluster, host: &Host) -> Result<()> {
     let database = cluster.node(2)?.host().outside(NODE_DB)?;
     let database = database.display();
     let copy = format!("mkdir -p {NODE_DB} && cp '{database}'/* {NODE_DB}");
@@ -153,4 +160,40 @@ pub(super) fn stop_all(cluster: &mut Cluster) -> Result<()> {
 pub(super) fn start_all(cluster: &mut Cluster) -> Result<()> {
     cluster.start_cluster()?;
     cluster.wait_for_all_votes().map(drop)
+}
+
+pub(super) const MAY_BE_COPY: Refusal = Refusal {
+    code: "name-shared",
+    of_node: &["does not recognise the node"],
+    of_arbiter: "so it may be a copy",
+};
+
+/// Number that the addresses of a clone exceed those of the original by.
+pub(super) const OFFSET: u32 = 50;
+
+/// Creates the host of a clone's node, with a copy of the certificates.
+pub(super) fn clone_host(cluster: &Cluster, id: u32) -> Result<Host> {
+    let host = cluster.add_host(&format!("clone{id}"), address_of(NodeId(id + OFFSET)))?;
+    copy_certificates(cluster, &host)?;
+    Ok(host)
+}
+
+pub(super) fn arbiter_tool(cluster: &Cluster, command: &str) -> Result<String> {
+    let words: Vec<&str> = command.split(' ').collect();
+    Ok(cluster.qnetd_tool(Side::Ours, &words)?.stdout)
+}
+
+pub(super) fn wait_for_output(
+    cluster: &Cluster,
+    command: &str,
+    parts: &[&str],
+    limit: Duration,
+) -> Result<()> {
+    interrupt::until(&format!("{parts:?} in {command}"), limit, || {
+        let output = arbiter_tool(cluster, command)?;
+        if parts.iter().all(|part| output.contains(part)) {
+            return Ok(Some(()));
+        }
+        interrupt::pause(Duration::from_secs(1)).map(|()| None)
+    })
 }

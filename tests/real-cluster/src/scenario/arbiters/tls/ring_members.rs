@@ -1,12 +1,13 @@
-//! Real nodes whose corosync.conf changes on one node at a time. The ring shows that they are real.
+//! Real nodes whose corosync.conf changes on one node at a time. Their peers show that they are real.
 
 use super::neighbour::{reboot, set_host_names, with_host_names};
-use crate::clock::Moment;
+use super::wait_for;
 use crate::cluster::{Cluster, EVENT_TIMEOUT};
-use crate::conf::{Conf, PLACE, Tls};
+use crate::conf::{Conf, Device, PLACE, QNETD, Tls, address_of};
 use crate::interrupt;
 use crate::keys::enrol;
 use crate::program::{Programs, Side};
+use crate::scenario::steps::administrator::shell;
 use crate::scenario::steps::arbiters::{CERTIFICATES, OLD, boot, restart_arbiter, with_arbiter};
 use crate::scenario::steps::partitions::{
     conf_with_wait_for_all, ensure_served, outlast_handover, outlast_old_quorum, split,
@@ -36,13 +37,35 @@ pub(super) fn scenarios() -> Vec<Scenario> {
             |stage| with_our_arbiter(stage, keeping_vote(), tls_on_in_split),
         ),
         Scenario::new(
+            "ring-pending-lms",
+            "a C node that boots in a split with TLS and ffsplit does not displace one with lms",
+            only_ours(|stage| with_our_arbiter(stage, keeping_vote(), pending_change)),
+        )
+        .against_c(),
+        Scenario::new(
+            "ring-pending-2nodelms",
+            "like ring-pending-lms, but with 2nodelms",
+            only_ours(|stage| with_our_arbiter(stage, two_node_lms(), pending_change)),
+        )
+        .against_c(),
+        Scenario::new(
+            "ring-new-address",
+            "a node that reboots with tls: off and another address keeps quorum when its peer fails",
+            only_ours(|stage| with_our_arbiter(stage, with_arbiter(OLD, Tls::On), moves_without_tls)),
+        ),
+        Scenario::new(
+            "ring-new-address-nat",
+            "like ring-new-address, but with TLS and a NAT between the nodes",
+            only_ours(|stage| with_our_arbiter(stage, with_arbiter(OLD, Tls::On), moves_behind_nat)),
+        ),
+        Scenario::new(
             "ring-full-names",
             "the nodes keep the vote when they restart in turn with full instead of short names",
             only_ours(|stage| with_our_arbiter(stage, with_arbiter(OLD, Tls::On), full_names)),
         ),
         Scenario::new(
             "ring-update",
-            "a cluster with host names is updated from the release in RELEASE_PROGRAMS",
+            "a cluster is updated from the release in RELEASE_PROGRAMS, before and after its arbiter",
             only_ours(update),
         )
         .by_name_only(),
@@ -136,6 +159,83 @@ fn tls_on_in_split(cluster: &mut Cluster) -> Result<()> {
     cluster.wait_for_all_votes().map(drop)
 }
 
+fn two_node_lms() -> Conf {
+    let mut conf = with_arbiter(OLD, Tls::Off);
+    conf.device.algorithm = Algorithm::TwoNodeLms;
+    conf.device.tie_breaker = TieBreaker::Node(NodeId(2));
+    conf
+}
+
+/// Node 1 loses a split and is fenced. It boots with a corosync.conf that was edited earlier.
+fn pending_change(cluster: &mut Cluster) -> Result<()> {
+    for id in cluster.ids() {
+        cluster.node_mut(id)?.set_side(Side::C);
+    }
+    cluster.start_cluster()?;
+    cluster.wait_for_all_votes()?;
+    split(cluster, &[1], &[2])?;
+    let began = wait_for_survivor(cluster, 2)?;
+    outlast_old_quorum(cluster)?;
+    cluster.kill_node(1)?;
+    cluster.node(1)?.configure(&Conf {
+        device: Device {
+            tls: Tls::On,
+            algorithm: Algorithm::FfSplit,
+            ..cluster.conf().device.clone()
+        },
+        ..with_arbiter(OLD, Tls::On)
+    })?;
+    cluster.start_node(1)?;
+    wait_for(cluster.qnetd()?.output(), "algorithm which differs")?;
+    outlast_handover(cluster)?;
+    wait_for_no_quorum(cluster, &[1])?;
+    ensure_served(cluster, 2, began)?;
+    // The C daemon may have exited after the refusal.
+    drop(cluster.node_mut(1)?.take_qdevice()?);
+    ensure_never_displaced(cluster)
+}
+
+/// Reboots node 1 with another address towards the arbiter, and then lets node 2 fail.
+fn move_and_fail(cluster: &mut Cluster, edit: fn(&Cluster) -> Result<()>) -> Result<()> {
+    boot(cluster)?;
+    reboot(cluster, 1, |cluster| {
+        let script = format!(
+            "ip address add 10.77.0.31/32 dev eth0 && ip route add {QNETD} dev eth0 src 10.77.0.31"
+        );
+        shell(cluster, cluster.node(1)?.host(), &script)?;
+        edit(cluster)
+    })?;
+    wait_for(cluster.qnetd()?.output(), "and now from 10.77.0.31")?;
+    let began = cluster.kill_node(2)?;
+    wait_for_survivor(cluster, 1)?;
+    let lost = time_inquorate(cluster, 1, began);
+    ensure!(lost.is_zero(), "node 1 had no quorum for {lost:?}");
+    Ok(())
+}
+
+fn moves_without_tls(cluster: &mut Cluster) -> Result<()> {
+    move_and_fail(cluster, |cluster| set_tls(cluster, 1, Tls::Off))
+}
+
+/// Each node knows its peer by an address that the peer's own corosync.conf does not have.
+fn moves_behind_nat(cluster: &mut Cluster) -> Result<()> {
+    for id in [1, 2] {
+        let (real, seen) = (address_of(NodeId(3 - id)), address_of(NodeId(23 - id)));
+        let host = cluster.node(id)?.host();
+        let conf = cluster.conf().to_string();
+        host.write(
+            PLACE,
+            &conf.replace(&format!("{real}\n"), &format!("{seen}\n")),
+        )?;
+        let script = format!(
+            "iptables -w -t nat -A OUTPUT -d {seen} -j DNAT --to-destination {real} && \
+             iptables -w -t nat -A INPUT -s {real} -j SNAT --to-source {seen}"
+        );
+        shell(cluster, host, &script)?;
+    }
+    move_and_fail(cluster, |_| Ok(()))
+}
+
 fn use_host_names(cluster: &Cluster, id: u32, domain: &str) -> Result<()> {
     let host = cluster.node(id)?.host();
     set_host_names(host, 0)?;
@@ -159,8 +259,8 @@ fn full_names(cluster: &mut Cluster) -> Result<()> {
     Ok(())
 }
 
-/// The arbiter is updated between the two nodes, so that each release meets the other on both
-/// sides. Node 2 gets full names while it still runs the release.
+/// Updates the arbiter first, last and between the two nodes. One node is down during each step,
+/// so that the other one depends on the vote.
 fn update(stage: &Stage<'_>) -> Result<Outcome> {
     let Some(release) = std::env::var_os("RELEASE_PROGRAMS") else {
         return Ok(Outcome::LEFT_OUT);
@@ -169,25 +269,33 @@ fn update(stage: &Stage<'_>) -> Result<Outcome> {
         ours: release.into(),
         ..stage.programs.clone()
     };
-    stage.with_cluster(with_arbiter(OLD, Tls::Required), |cluster, _| {
-        cluster.set_programs(&released);
-        enrol(cluster, CERTIFICATES)?;
-        cluster.start_qnetd(&[])?;
-        boot_with_short_names(cluster)?;
-        let began = Moment::now();
-        cluster.set_programs(stage.programs);
-        cluster.restart_qdevice(1, Duration::ZERO)?;
-        wait_until_healthy(cluster)?;
-        restart_arbiter(cluster, &[])?;
-        reboot(cluster, 2, |cluster| {
+    for order in [[ARBITER, 1, 2], [1, 2, ARBITER], [1, ARBITER, 2]] {
+        stage.with_cluster(with_arbiter(OLD, Tls::Required), |cluster, _| {
             cluster.set_programs(&released);
-            use_host_names(cluster, 2, ".example")
+            enrol(cluster, CERTIFICATES)?;
+            cluster.start_qnetd(&[])?;
+            boot_with_short_names(cluster)?;
+            for (step, host) in order.into_iter().enumerate() {
+                // The node that is down meanwhile boots with the programs that it had.
+                let down = if host == 1 { 2 } else { 1 };
+                reboot(cluster, down, |cluster| {
+                    cluster.set_programs(stage.programs);
+                    match host {
+                        ARBITER => restart_arbiter(cluster, &[])?,
+                        id => cluster.restart_qdevice(id, Duration::ZERO)?,
+                    }
+                    if !order[..step].contains(&down) {
+                        cluster.set_programs(&released);
+                    }
+                    Ok(())
+                })?;
+            }
+            cluster.set_programs(stage.programs);
+            wait_until_healthy(cluster)
         })?;
-        let lost = time_inquorate(cluster, 1, began);
-        ensure!(lost.is_zero(), "node 1 had no quorum for {lost:?}");
-        cluster.set_programs(stage.programs);
-        reboot(cluster, 1, |_| Ok(()))?;
-        cluster.restart_qdevice(2, Duration::ZERO)?;
-        wait_until_healthy(cluster)
-    })
+    }
+    Ok(Outcome::default())
 }
+
+/// Stands for the arbiter in a list of node ids.
+const ARBITER: u32 = 0;
