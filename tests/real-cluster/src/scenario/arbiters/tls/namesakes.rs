@@ -56,11 +56,15 @@ fn namesake(stage: &Stage<'_>, side: Side) -> Result<Outcome> {
 
         plain.name = CLUSTER;
         let mut namesake = Neighbour::start(cluster, &plain, 50, side)?;
-        reboot_beside(cluster, 2, &namesake, &CERTIFICATE_IN_USE)?;
+        // C nodes do not tell the arbiter that they require TLS.
+        let refusal = match stage.pairing.qdevice {
+            Side::Ours => &REQUIRES_TLS,
+            Side::C => &CERTIFICATE_IN_USE,
+        };
+        reboot_beside(cluster, 2, &namesake, refusal)?;
         namesake.ensure_never_quorate()?;
 
         stop_all(cluster)?;
-        // C nodes do not tell the arbiter that they require TLS.
         if stage.pairing.qdevice == Side::Ours {
             restart_arbiter(cluster, &["-s", "on"])?;
             namesake.expect_refusal(cluster, &REQUIRES_TLS)?;

@@ -190,8 +190,10 @@ fn pending_change(cluster: &mut Cluster) -> Result<()> {
     outlast_handover(cluster)?;
     wait_for_no_quorum(cluster, &[1])?;
     ensure_served(cluster, 2, began)?;
-    // The C daemon may have exited after the refusal.
-    drop(cluster.node_mut(1)?.take_qdevice()?);
+    // The final checks expect our daemons, and that of node 1 may have exited after the refusal.
+    for id in cluster.ids() {
+        drop(cluster.node_mut(id)?.take_qdevice()?);
+    }
     ensure_never_displaced(cluster)
 }
 
