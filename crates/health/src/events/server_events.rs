@@ -56,6 +56,7 @@ pub fn server_events(notice: &Notice) -> Vec<Event> {
             reason,
             is_clean_stop,
             is_last,
+            ..
         } if client.node.is_some() => {
             let mut events = departure(client, *ring, change.as_ref(), *reason);
             if let (Some(event), true) = (events.last_mut(), is_clean_stop) {
@@ -423,6 +424,7 @@ mod tests {
             }),
             reason: DisconnectReason::Revoked,
             is_clean_stop: false,
+            has_announced_end: false,
             is_last,
         };
         assert_eq!(

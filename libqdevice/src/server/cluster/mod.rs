@@ -242,6 +242,7 @@ impl Cluster {
             change,
             reason,
             is_clean_stop: session.farewells.is_ending && session.farewells.has_withdrawn,
+            has_announced_end: session.farewells.is_ending,
             is_last: self.sessions.is_empty(),
         });
         let may_cast = self

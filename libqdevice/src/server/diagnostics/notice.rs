@@ -76,6 +76,8 @@ pub enum Notice {
         /// Whether it has withdrawn its vote and announced the end of its process. A C node never
         /// does.
         is_clean_stop: bool,
+        /// Whether the node has announced its exit, with or without withdrawing its vote.
+        has_announced_end: bool,
         /// Whether the client was the last node of its cluster.
         is_last: bool,
     },

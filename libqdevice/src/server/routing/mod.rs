@@ -233,6 +233,7 @@ impl Parts {
                     change: None,
                     reason,
                     is_clean_stop: false,
+                    has_announced_end: false,
                     is_last: false,
                 });
                 continue;
