@@ -164,7 +164,7 @@ function showTable(/** @type {HTMLElement} */ body, /** @type {string[][]} */ ro
 }
 
 const showHistory = queued(async () => {
-    if (isAdministrator()) showEntries(await readHistory(TOOL), refresh);
+    if (isAdministrator()) showEntries(await readHistory(TOOL, status.history_gap), refresh);
 });
 
 /** Shows the findings of the doctor. Without them, shows the most urgent problem. */

@@ -24,6 +24,7 @@ let manager = null;
  * Report of the command `status`. It has no verdicts without administrative access.
  * @type {{listen?: string, sentences?: string[], clusters?: {name: string, sentence: string}[],
  *   lost_clusters?: {name: string, state: string}[],
+ *   history_gap?: unknown,
  *   findings?: {code: string, text: string, remedy: string}[]}}
  */
 let status = {};
@@ -256,7 +257,7 @@ function showHistoryFrame() {
     const kind = isAdministrator() ? "History of" : "Latest decisions about";
     $("history-title").textContent = `${kind} ${name ?? "this arbiter"}`;
     $("history").replaceChildren();
-    $("cut").hidden = true;
+    $("cut").hidden = $("totals").hidden = true;
     showHistory();
 }
 
@@ -264,7 +265,7 @@ function showHistoryFrame() {
 const showHistory = queued(async () => {
     const [name, subject] = [chosen(), currentSubject()];
     const past = isAdministrator()
-        ? await readHistory(TOOL, ...name === undefined ? [] : [name])
+        ? await readHistory(TOOL, status.history_gap, ...name === undefined ? [] : [name])
         : { entries: manager && name !== undefined ? await decisions(name) : [], hasOlder: false };
     if (subject === historySubject) showEntries(past, refresh);
 });

@@ -1,7 +1,7 @@
 // @ts-check
 /** The history of a daemon, which only an administrator can read. */
 import { report } from "./host.js";
-import { $, h, redraw } from "./page.js";
+import { $, cockpit, h, redraw } from "./page.js";
 
 /** Number of entries that the history shows at first, and that each request for older ones adds. */
 const ENTRIES = 10;
@@ -9,6 +9,11 @@ const ENTRIES = 10;
 /**
  * An event, or the account of an incident. `time` is in the time zone of the host.
  * @typedef {{at_ms: number, sentence: string, event?: string, time?: string}} Entry
+ */
+
+/**
+ * The entries of a history, newest first, and the rows of its totals, starting with their header.
+ * @typedef {{entries: Entry[], hasOlder: boolean, totals?: string[][]}} History
  */
 
 const isGap = (/** @type {Entry} */ { event }) => event === "events-missed";
@@ -32,13 +37,16 @@ let wanted = { operands: "", count: ENTRIES };
 
 /**
  * Shows the entries of the history.
- * @param {{entries: Entry[], hasOlder: boolean}} history
+ * @param {History} history
  * @param {() => void} reload
  */
-export function showEntries({ entries, hasOlder }, reload) {
+export function showEntries({ entries, hasOlder, totals = [] }, reload) {
     const list = $("history");
     if (entries.length) redraw(list, entries, entry);
     else list.replaceChildren(h("li", { className: "none" }, "There are no entries."));
+    $("totals").hidden = totals.length < 2;
+    redraw($("totals"), totals, cells =>
+        h("tr", {}, ...cells.map(text => h(cells === totals[0] ? "th" : "td", {}, text))));
     $("cut").hidden = !hasOlder;
     $("older").onclick = () => {
         wanted.count += ENTRIES;
@@ -46,17 +54,31 @@ export function showEntries({ entries, hasOlder }, reload) {
     };
 }
 
+/** @type {{file?: string, state?: string, history?: History}} The result of the last read */
+let last = {};
+
+/** Returns a text that changes with the file. It is empty if the file cannot be examined. */
+async function stateOf(/** @type {string|undefined} */ file) {
+    if (!file) return "";
+    const command = ["stat", "--format=%i %s %y", "--", file];
+    return cockpit.spawn(command, { superuser: "try", err: "ignore" }).catch(() => "");
+}
+
 /**
- * Returns the latest incidents of the lasting history and the lines between them, newest first.
+ * Returns the latest incidents of the lasting history and the lines between them. A large file
+ * takes a second to read, so the result is kept until the file or the daemon's gap changes.
  * @param {string} tool
+ * @param {unknown} gap The events that the daemon has failed to store
  * @param {string[]} operands
- * @returns {Promise<{entries: Entry[], hasOlder: boolean}>}
+ * @returns {Promise<History>}
  */
-export async function readHistory(tool, ...operands) {
+export async function readHistory(tool, gap, ...operands) {
     if (wanted.operands !== String(operands)) wanted = { operands: String(operands), count: ENTRIES };
+    const ofFile = await stateOf(last.file), state = JSON.stringify([ofFile, gap, wanted]);
+    if (ofFile && state === last.state && last.history) return last.history;
     /**
      * @type {{incidents?: {began_ms: number, time: string, sentences: string[]}[], notes?: Entry[],
-     *         has_older?: boolean}}
+     *         has_older?: boolean, totals_table?: string[][], history_file?: string}}
      */
     const reply = await report(tool, "history", "-n", String(wanted.count), "--", ...operands);
     const sentence = `Cannot read the history. To see why, run ${tool} history`;
@@ -65,5 +87,7 @@ export async function readHistory(tool, ...operands) {
     const accounts = incidents.map(({ began_ms, time, sentences }) =>
         ({ at_ms: began_ms, time, sentence: sentences.join(" ") }));
     const entries = [...notes, ...accounts].sort((one, other) => one.at_ms - other.at_ms).reverse();
-    return { entries, hasOlder };
+    const history = { entries, hasOlder, totals: reply.totals_table };
+    last = { file: reply.history_file, state, history };
+    return history;
 }

@@ -41,7 +41,7 @@ pub(crate) fn history(context: &Context, options: HistoryOptions) -> Exit {
     let daemon = Source::at(&socket);
     let settings: QdeviceSettings = DaemonOptions::of(daemon, "corosync-qdevice").settings();
     let file = HistoryFile::beside(&settings.server_file, events::Source::Qdevice);
-    let mut timeline = match Timeline::read(file.as_ref(), None, options) {
+    let mut timeline = match Timeline::read(file.as_ref(), None, options, context.format) {
         Ok(timeline) => timeline,
         Err(fault) => return context.tool.failed(&fault),
     };
@@ -50,7 +50,7 @@ pub(crate) fn history(context: &Context, options: HistoryOptions) -> Exit {
         Err(fault) => return context.tool.failed(&fault),
     };
     timeline.end_with(report.as_ref().and_then(|it| it.history_gap.as_ref()));
-    timeline.print(context.format, report)
+    timeline.print(report)
 }
 
 pub(crate) fn heuristics(context: &Context, layout: Layout) -> Exit {

@@ -9,6 +9,7 @@ use qdevice_system::daemon_options::qdevice::{
 };
 use qdevice_system::detach::{Readiness, is_daemon, start_daemon};
 use qdevice_system::log::{Log, Place, tell};
+use qdevice_system::notify::hooks::run_as_child;
 use qdevice_system::{help_hint, options, show_help, show_version, systemd};
 use std::ffi::OsString;
 use std::fmt::Display;
@@ -18,6 +19,9 @@ use std::process::ExitCode;
 /// Runs the program. `args` starts with its name.
 pub fn main(args: impl IntoIterator<Item = OsString>) -> ExitCode {
     let args: Vec<OsString> = args.into_iter().collect();
+    if let Some(code) = run_as_child(&args) {
+        return code;
+    }
     let options = match cli::read(args.clone()) {
         Ok(Invocation::Run(options)) => options,
         Ok(Invocation::ShowHelp) => return show_help(&cli::command()),

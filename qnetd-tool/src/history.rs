@@ -24,7 +24,7 @@ pub(crate) fn run(
     }
     let (daemon, file) = (site.daemon(), site.history());
     let wanted = cluster.clone().map(|it| reports::name_of(it).to_string());
-    let mut timeline = Timeline::read(file.as_ref(), wanted.as_deref(), options)?;
+    let mut timeline = Timeline::read(file.as_ref(), wanted.as_deref(), options, context.format)?;
     let has_events = timeline.has_cluster();
     let (status, decisions) = deadline::within(DAEMON_TIME, || ask(daemon, cluster))?;
     let is_readable = file.is_some_and(|file| File::open(file.path()).is_ok());
@@ -39,7 +39,7 @@ pub(crate) fn run(
         }
     }
     timeline.end_with(gap);
-    Ok(timeline.print(context.format, decisions))
+    Ok(timeline.print(decisions))
 }
 
 /// Reads the status of a running daemon, and its decisions about the named or the only cluster.

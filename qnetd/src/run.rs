@@ -40,6 +40,9 @@ use tokio::sync::mpsc;
 /// Runs the daemon. `args` starts with the name of the program.
 pub fn main(args: impl IntoIterator<Item = OsString>) -> ExitCode {
     let mut args: Vec<OsString> = args.into_iter().collect();
+    if let Some(code) = hooks::run_as_child(&args) {
+        return code;
+    }
     if cli::has_lost_required_tls(&args) {
         print_error(
             &"/etc/sysconfig/corosync-qnetd overrides the options in /etc/default/corosync-qnetd, of which only -s req is kept. \

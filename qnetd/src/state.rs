@@ -206,7 +206,10 @@ fn changed(path: &Path) -> Option<SystemTime> {
 /// preserve an old mtime.
 fn is_unchanged_since(path: &Path, moment: Time) -> bool {
     let age = i64::try_from(clock::now().since(moment)).unwrap_or(i64::MAX);
-    let limit = clock::wall_now().timestamp_millis().saturating_sub(age);
+    let limit = clock::wall_now()
+        .timestamp()
+        .as_millisecond()
+        .saturating_sub(age);
     fs::metadata(path).is_ok_and(|found| {
         let seconds = found.ctime().saturating_mul(1000);
         seconds.saturating_add(found.ctime_nsec() / 1_000_000) <= limit

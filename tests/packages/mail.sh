@@ -251,7 +251,7 @@ death_after_flaps() {
         sleep 15
     done
     for name in server node1; do
-        check "$name has said how long a flap lasted" mailbox_has $name 'The problem began at .* and lasted'
+        check "$name has said how long a flap lasted" mailbox_has $name 'healthy again at .*, after'
         check "and has announced the limit" mailbox_has $name 'only mailed after one hour'
     done
     forget_news

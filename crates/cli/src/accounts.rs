@@ -1,10 +1,12 @@
 //! The incidents in the output of `history --json`.
 
+use libqdevice::base::escape_controls;
 use libqdevice::report::Moment;
-use qdevice_health::incidents::{Incident, Item, Period};
+use qdevice_health::incidents::{Incident, Item, Period, Selection, Totals};
+use qdevice_health::times::duration;
 use qdevice_system::clock;
-use qdevice_system::history::Excerpt;
 use serde::Serialize;
+use std::path::Path;
 
 /// The fields that `history --json` adds to a report, besides the events.
 #[derive(Debug, Serialize)]
@@ -16,6 +18,12 @@ pub struct Accounts<'a> {
     notes: Vec<Note<'a>>,
     /// Whether `-n` has left out an older part of the history.
     has_older: bool,
+    /// The totals of each cluster between `--since` and `--until`, regardless of `-n`.
+    totals: &'a [Totals],
+    /// The totals as a table in English, starting with its header.
+    totals_table: Vec<Vec<String>>,
+    /// The path of the history. `None` if the daemon keeps none.
+    history_file: Option<String>,
 }
 
 /// An incident, from the first failure until the cluster is healthy again.
@@ -28,7 +36,7 @@ struct Account<'a> {
     ended_ms: Option<Moment>,
     /// Whether clean stops have caused all of the incident, and no node has lost its quorum.
     planned: bool,
-    /// The times for which a node had no quorum.
+    /// The times for which a node had no quorum. Of more than 255, the middle is omitted.
     outages: &'a [Period],
     /// The times for which the daemon cannot know whether a node had quorum.
     unknown: &'a [Period],
@@ -49,9 +57,9 @@ struct Note<'a> {
 }
 
 impl<'a> Accounts<'a> {
-    pub(crate) fn of(excerpt: &'a Excerpt) -> Self {
+    pub(crate) fn of(selection: &'a Selection, file: Option<&Path>) -> Self {
         let (mut incidents, mut notes) = (Vec::new(), Vec::new());
-        for item in &excerpt.items {
+        for item in &selection.items {
             match item {
                 Item::Incident(incident) => incidents.push(Account::of(incident)),
                 Item::Note(entry) => notes.push(Note {
@@ -65,7 +73,13 @@ impl<'a> Accounts<'a> {
         Self {
             incidents,
             notes,
-            has_older: excerpt.has_older,
+            has_older: selection.has_older,
+            totals: &selection.totals,
+            totals_table: [TOTALS_HEADER.map(str::to_owned).to_vec()]
+                .into_iter()
+                .chain(totals_rows(&selection.totals))
+                .collect(),
+            history_file: file.map(|path| path.display().to_string()),
         }
     }
 }
@@ -83,4 +97,31 @@ impl<'a> Account<'a> {
             sentences: incident.account(clock::time_text),
         }
     }
+}
+
+pub(crate) const TOTALS_HEADER: [&str; 6] = [
+    "CLUSTER",
+    "NO QUORUM",
+    "UNKNOWN",
+    "INCIDENTS",
+    "PLANNED STOPS",
+    "HISTORY FROM",
+];
+
+pub(crate) fn totals_rows(all: &[Totals]) -> Vec<Vec<String>> {
+    let row = |totals: &Totals| {
+        let planned = match totals.planned_ms {
+            0 => totals.planned_stops.to_string(),
+            millis => format!("{} ({})", totals.planned_stops, duration(millis)),
+        };
+        vec![
+            escape_controls(totals.cluster.as_str().into()).into_owned(),
+            duration(totals.without_quorum_ms),
+            duration(totals.unknown_ms),
+            totals.incidents.to_string(),
+            planned,
+            clock::time_text(totals.known_from_ms),
+        ]
+    };
+    all.iter().map(row).collect()
 }

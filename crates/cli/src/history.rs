@@ -1,24 +1,25 @@
 //! The command `history`: the incidents and events in a daemon's history file, which needs no
 //! running daemon.
 
-use crate::accounts::Accounts;
-use crate::table::Layout;
+use crate::accounts::{Accounts, TOTALS_HEADER, totals_rows};
+use crate::since::{self, Bound};
+use crate::table::{self, Layout};
 use crate::tool::{Exit, print, print_json};
-use crate::{since, words};
-use jiff::Timestamp;
-use jiff::tz::TimeZone;
+use crate::words;
 use libqdevice::base::{Millis, escape_controls};
 use libqdevice::report::{HistoryGap, Moment};
 use qdevice_health::events::MISSED;
-use qdevice_health::incidents::{Entry, Item};
+use qdevice_health::incidents::{Entry, Item, Query, Selection};
 use qdevice_system::answer::Failed;
-use qdevice_system::history::{self, Excerpt, HistoryFile, Query};
+use qdevice_system::history::{self, HistoryFile};
 use qdevice_system::os_error::Plain;
 use qdevice_system::{Format, clock};
 use serde::Serialize;
 use serde_json::value::RawValue;
+use std::collections::VecDeque;
 use std::io::ErrorKind;
 use std::num::NonZeroUsize;
+use std::path::PathBuf;
 
 /// Time for which the command waits for a daemon that does not respond.
 pub const DAEMON_TIME: Millis = Millis(3_000);
@@ -29,7 +30,7 @@ pub struct HistoryOptions {
     #[arg(long, value_name = "TIME", value_parser = parse_since, allow_hyphen_values = true)]
     since: Option<Moment>,
     /// Omit what began later
-    #[arg(long, value_name = "TIME", value_parser = parse_time, allow_hyphen_values = true)]
+    #[arg(long, value_name = "TIME", value_parser = parse_until, allow_hyphen_values = true)]
     until: Option<Moment>,
     /// Show only this many of the latest entries
     #[arg(short = 'n', value_name = "NUMBER")]
@@ -52,14 +53,12 @@ impl HistoryOptions {
     }
 }
 
-fn parse_time(text: &str) -> Result<Moment, String> {
-    let now = Timestamp::from_millisecond(clock::wall_now().timestamp_millis());
-    let now = now.map_err(|error| error.to_string())?;
-    since::parse(text, &now.to_zoned_datetime(TimeZone::system()))
+fn parse_until(text: &str) -> Result<Moment, String> {
+    since::parse(text, Bound::Until, &clock::wall_now())
 }
 
 fn parse_since(text: &str) -> Result<Moment, String> {
-    let since = parse_time(text)?;
+    let since = since::parse(text, Bound::Since, &clock::wall_now())?;
     if since.0 > clock::wall_millis() {
         return Err("This time is in the future".to_owned());
     }
@@ -78,7 +77,11 @@ pub fn if_running<T>(reply: Result<T, Failed>) -> Result<Option<T>, Failed> {
 /// The selected part of a history.
 #[derive(Debug)]
 pub struct Timeline {
-    excerpt: Excerpt,
+    selection: Selection,
+    /// The lines of the latest wanted events. It has only the last one unless they are printed.
+    events: VecDeque<String>,
+    file: Option<PathBuf>,
+    format: Format,
     options: HistoryOptions,
     is_unreadable: bool,
 }
@@ -99,13 +102,17 @@ impl Timeline {
         file: Option<&HistoryFile>,
         cluster: Option<&str>,
         options: HistoryOptions,
+        format: Format,
     ) -> Result<Self, Failed> {
         if options.until.is_some() && options.until < options.since {
             let text = "The time of --until is before that of --since. Swap them, or add dates\n";
             return Err(Failed::Refused(text.to_owned()));
         }
         let mut timeline = Self {
-            excerpt: Excerpt::default(),
+            selection: Selection::default(),
+            events: VecDeque::new(),
+            file: file.map(|file| file.path().to_owned()),
+            format,
             options,
             is_unreadable: false,
         };
@@ -119,8 +126,18 @@ impl Timeline {
             until: options.until,
             limit: options.limit.map(NonZeroUsize::get),
         };
-        match file.search(query) {
-            Ok(excerpt) => timeline.excerpt = excerpt,
+        let prints_events = options.events || format == Format::Json;
+        let max_events = if prints_events { query.limit } else { Some(1) };
+        let keep = |entry: &Entry, line: &str| {
+            if query.contains(entry) {
+                if Some(timeline.events.len()) == max_events {
+                    timeline.events.pop_front();
+                }
+                timeline.events.push_back(line.to_owned());
+            }
+        };
+        match file.select(query, keep) {
+            Ok(selection) => timeline.selection = selection,
             Err(error) if error.kind() == ErrorKind::NotFound => {}
             Err(error) => {
                 timeline.is_unreadable = true;
@@ -135,9 +152,9 @@ impl Timeline {
         Ok(timeline)
     }
 
-    /// Whether the file may have any event of the wanted cluster, at whatever time.
+    /// Whether the file has any event of the wanted cluster, at whatever time.
     pub const fn has_cluster(&self) -> bool {
-        self.excerpt.has_cluster
+        self.selection.has_cluster
     }
 
     /// Adds the gap that the running daemon reports.
@@ -150,13 +167,13 @@ impl Timeline {
     fn add_gap(&mut self, sentence: &str) {
         let line = history::gap_line(Moment(clock::wall_millis()), None, sentence);
         let note = serde_json::from_str(&line).map(Item::Note);
-        self.excerpt.items.extend(note);
-        self.excerpt.events.push(line);
+        self.selection.items.extend(note);
+        self.events.push_back(line);
     }
 
     /// Prints the history. In JSON, it is added to the daemon's `report`, if there is one.
-    pub fn print(&self, format: Format, report: Option<impl Serialize>) -> Exit {
-        match (format, report) {
+    pub fn print(&self, report: Option<impl Serialize>) -> Exit {
+        match (self.format, report) {
             // In JSON, the daemon's report is still of use.
             (Format::Text, _) if self.is_unreadable => {
                 print(&self.text());
@@ -169,10 +186,10 @@ impl Timeline {
     }
 
     fn added_to<T>(&self, report: T) -> Report<'_, T> {
-        let events = self.excerpt.events.iter();
+        let events = self.events.iter();
         Report {
             of_daemon: report,
-            accounts: Accounts::of(&self.excerpt),
+            accounts: Accounts::of(&self.selection, self.file.as_deref()),
             events: events
                 .filter_map(|line| serde_json::from_str(line).ok())
                 .collect(),
@@ -180,7 +197,17 @@ impl Timeline {
     }
 
     fn text(&self) -> String {
-        let Excerpt { items, events, .. } = &self.excerpt;
+        let totals = totals_rows(&self.selection.totals);
+        if self.options.events || totals.is_empty() {
+            return self.entries();
+        }
+        // A wrapped cell would be hard to read, and hard to find with grep.
+        let totals = table::table(u16::MAX, &TOTALS_HEADER, totals);
+        format!("{}\n{totals}", self.entries())
+    }
+
+    fn entries(&self) -> String {
+        let (items, events) = (&self.selection.items, &self.events);
         if events.is_empty() && (self.options.events || items.is_empty()) {
             return "The history has no events for this time.\n".to_owned();
         }

@@ -6,12 +6,19 @@ use jiff::tz::TimeZone;
 use jiff::{Span, Timestamp, ZonedDateTime};
 use libqdevice::report::Moment;
 
+/// The option to which a time belongs.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Bound {
+    Since,
+    Until,
+}
+
 /// Parses a time. Without a zone, it is in that of `now`.
-pub(crate) fn parse(text: &str, now: &ZonedDateTime) -> Result<Moment, String> {
+pub(crate) fn parse(text: &str, bound: Bound, now: &ZonedDateTime) -> Result<Moment, String> {
     let text = text.trim();
-    let time = relative(text, now).or_else(|| absolute(text, now));
+    let time = relative(text, now).or_else(|| absolute(text, bound, now));
     let time = time.ok_or(
-        "Give a duration such as 12h or \"1 hour ago\", or a time such as 03:00, yesterday, \
+        "Give a duration such as 12h, 30d or \"1 hour ago\", or a time such as 03:00, yesterday, \
          2027-01-05 or \"2027-01-05 03:00:00 UTC\"",
     )?;
     Ok(Moment(time.as_millisecond().try_into().unwrap_or(0)))
@@ -26,6 +33,10 @@ fn relative(text: &str, now: &ZonedDateTime) -> Option<Timestamp> {
         return None;
     }
     let span: Span = text.parse().ok()?;
+    if span.get_months() != 0 || span.get_years() != 0 {
+        // They have fixed lengths for systemd, which would give another time.
+        return None;
+    }
     // Without a sign, a duration also means the past.
     let span = if text.starts_with('+') {
         span
@@ -35,7 +46,7 @@ fn relative(text: &str, now: &ZonedDateTime) -> Option<Timestamp> {
     Some(now.checked_add(span).ok()?.timestamp())
 }
 
-fn absolute(text: &str, now: &ZonedDateTime) -> Option<Timestamp> {
+fn absolute(text: &str, bound: Bound, now: &ZonedDateTime) -> Option<Timestamp> {
     if let Some(seconds) = text.strip_prefix('@') {
         return Timestamp::from_second(seconds.parse().ok()?).ok();
     }
@@ -43,12 +54,10 @@ fn absolute(text: &str, now: &ZonedDateTime) -> Option<Timestamp> {
         return Some(time);
     }
     let mut words: Vec<&str> = text.split_whitespace().collect();
-    let is_weekday = |word| {
-        ["%a", "%A"]
-            .iter()
-            .any(|it| strtime::parse(it, word).is_ok())
-    };
-    if words.len() > 1 && is_weekday(words[0]) {
+    let mut formats = ["%a", "%A"].into_iter();
+    let first = words.first()?;
+    let weekday = formats.find_map(|format| strtime::parse(format, first).ok()?.weekday());
+    if weekday.is_some() {
         words.remove(0);
     }
     let named = words.last().and_then(|word| zone(word, now));
@@ -56,7 +65,10 @@ fn absolute(text: &str, now: &ZonedDateTime) -> Option<Timestamp> {
         words.pop();
     }
     let zone = named.unwrap_or_else(|| now.time_zone().clone());
-    let local = local_time(&words, zone.to_datetime(now.timestamp()))?;
+    let local = local_time(&words, bound, zone.to_datetime(now.timestamp()))?;
+    if weekday.is_some_and(|day| day != local.weekday()) {
+        return None;
+    }
     // In the hour that repeats when the clocks go back, this is the earlier moment.
     zone.to_ambiguous_timestamp(local).compatible().ok()
 }
@@ -83,19 +95,28 @@ fn zone(word: &str, now: &ZonedDateTime) -> Option<TimeZone> {
     TimeZone::get(word).ok()
 }
 
-fn local_time(words: &[&str], now: DateTime) -> Option<DateTime> {
+fn local_time(words: &[&str], bound: Bound, now: DateTime) -> Option<DateTime> {
     match words {
+        // The journal prints no year, so this is the latest such day.
+        [month, day, time] => {
+            let in_year = |year| Date::strptime("%Y %b %d", format!("{year} {month} {day}")).ok();
+            let mut days = [now.year(), now.year() - 1].into_iter().filter_map(in_year);
+            Some(
+                days.find(|day| *day <= now.date())?
+                    .to_datetime(time_of(time)?),
+            )
+        }
         [day, time] => Some(day_of(day, now.date())?.to_datetime(time_of(time)?)),
         [word] => {
             if let Some(day) = day_of(word, now.date()) {
                 return Some(day.to_datetime(Time::midnight()));
             }
             if let Some((day, time)) = word.split_once('T') {
-                return local_time(&[day, time], now);
+                return local_time(&[day, time], bound, now);
             }
-            // At two in the morning, 23:00 means last night.
+            // At two in the morning, --since 23:00 means last night.
             let time = time_of(word)?;
-            let day = if time > now.time() {
+            let day = if bound == Bound::Since && time > now.time() {
                 "yesterday"
             } else {
                 "today"
@@ -111,6 +132,8 @@ fn day_of(text: &str, today: Date) -> Option<Date> {
         "today" => Some(today),
         "yesterday" => today.yesterday().ok(),
         "tomorrow" => today.tomorrow().ok(),
+        // The library would take the 27 of 27-01-05 for the year 27.
+        _ if text.find('-') != Some(4) => None,
         _ => Date::strptime("%Y-%m-%d", text).ok(),
     }
 }
@@ -125,6 +148,7 @@ mod tests {
     use super::*;
     use crate::words;
     use qdevice_system::clock;
+    use std::process::Command;
 
     fn in_prague(utc: &str) -> ZonedDateTime {
         let zone = TimeZone::posix("CET-1CEST,M3.5.0,M10.5.0/3").unwrap();
@@ -166,10 +190,11 @@ mod tests {
             ("2027-01-02 03:04:05 -0530", "02T08:34:05"),
             ("2027-01-02 03:04:05 +02:00", "02T01:04:05"),
             ("Sat 2027-01-02 03:04:05 CET", "02T02:04:05"),
+            ("Jan 05 02:00:00", "05T01:00:00"),
             ("@1798761600", "01T00:00:00"),
         ] {
             let expected = moment(&format!("2027-01-{expected}"));
-            assert_eq!(parse(text, &now), Ok(expected), "{text}");
+            assert_eq!(parse(text, Bound::Since, &now), Ok(expected), "{text}");
         }
         let wrong = [
             "",
@@ -182,7 +207,64 @@ mod tests {
             "@",
         ];
         for text in wrong {
-            assert!(parse(text, &now).is_err(), "{text}");
+            assert!(parse(text, Bound::Since, &now).is_err(), "{text}");
+        }
+    }
+
+    #[test]
+    fn until_a_later_hour_means_today() {
+        let now = in_prague("2027-01-05T14:00:00");
+        let until = parse("18:00", Bound::Until, &now);
+        assert_eq!(until, Ok(moment("2027-01-05T17:00:00")));
+        assert!(parse("08:00", Bound::Since, &now) < until);
+    }
+
+    #[test]
+    fn day_of_the_journal_may_be_last_year() {
+        let parsed = parse(
+            "Dec 31 03:00:00",
+            Bound::Since,
+            &in_prague("2027-01-05T14:00:00"),
+        );
+        assert_eq!(parsed, Ok(moment("2026-12-31T02:00:00")));
+    }
+
+    /// Returns the seconds since 1970 that systemd gives for a time in UTC.
+    fn of_systemd(text: &str) -> Option<u64> {
+        let mut command = Command::new("systemd-analyze");
+        command.args(["timestamp", "--", text]).env("TZ", "UTC");
+        let output = String::from_utf8(command.output().ok()?.stdout).unwrap();
+        let (_, seconds) = output.split_once("UNIX seconds: @")?;
+        seconds.split(['.', '\n']).next()?.parse().ok()
+    }
+
+    #[test]
+    fn agrees_with_systemd_or_refuses() {
+        if of_systemd("now").is_none() {
+            return println!("skip  agrees_with_systemd_or_refuses: systemd-analyze is missing");
+        }
+        let accepted = "now|today|yesterday|tomorrow|00:00|23:59:59|12:00 UTC|today UTC|-1h|+3h30min|\
+            -5s|11min ago|2 days ago|1 week ago|-2w|-1.5h|2026-11-23|2026-11-23 11:12|\
+            2026-11-23 11:12:13.5|Mon 2026-11-23 11:12:13|2026-11-23 11:12:13 UTC|@1395716396";
+        let others = "-1M|-1m|-1y|2 months ago|1 year ago|3h left|-100ms|+5|Tue 2026-11-23|epoch|\
+            2026-11-23 11:12 Asia/Tokyo|2026-11-23T11:12:13+02:00|@1395716396.5|26-11-23|-1d12h";
+        for text in accepted.split('|').chain(others.split('|')) {
+            let at = |now: Timestamp| {
+                let parsed = parse(text, Bound::Until, &now.to_zoned_datetime(TimeZone::UTC));
+                parsed.ok().map(|at| at.0 / 1_000)
+            };
+            let (before, expected, after) = (Timestamp::now(), of_systemd(text), Timestamp::now());
+            match (at(before), expected) {
+                (Some(_), Some(_)) => {
+                    assert!(
+                        (at(before)..=at(after)).contains(&expected),
+                        "{text}: {expected:?}"
+                    );
+                }
+                (None, _) => assert!(others.split('|').any(|it| it == text), "{text}"),
+                // We also accept spellings that only some versions of systemd know.
+                (Some(_), None) => assert!(text.contains('T') && !text.contains("Tue"), "{text}"),
+            }
         }
     }
 
@@ -190,7 +272,7 @@ mod tests {
     fn repeated_hour_is_the_earlier_one() {
         let now = in_prague("2026-10-26T12:00:00");
         for (zone, utc) in [("", "00:30"), ("CEST", "00:30"), ("CET", "01:30")] {
-            let parsed = parse(&format!("2026-10-25 02:30 {zone}"), &now);
+            let parsed = parse(&format!("2026-10-25 02:30 {zone}"), Bound::Since, &now);
             assert_eq!(parsed, Ok(moment(&format!("2026-10-25T{utc}"))), "{zone}");
         }
     }
@@ -200,7 +282,7 @@ mod tests {
         let now = in_prague("2027-01-05T01:30:00");
         let at = moment("2026-07-01T10:20:30");
         for text in [clock::time_text(at), words::local(at)] {
-            assert_eq!(parse(&text, &now), Ok(at), "{text}");
+            assert_eq!(parse(&text, Bound::Since, &now), Ok(at), "{text}");
         }
     }
 }

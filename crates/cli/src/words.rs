@@ -1,5 +1,6 @@
 use libqdevice::base::{Algorithm, Heuristics, NodeId, NodeName, Vote, VoteReason, is_unprintable};
 use libqdevice::report::{ClusterReport, LinkFailure, Moment, VoteChange};
+use qdevice_health::times::duration;
 use std::net::Ipv4Addr;
 
 pub use libqdevice::base::phrases::{nodes, sentence, verb};
@@ -69,17 +70,9 @@ pub const fn heuristics(heuristics: Heuristics) -> &'static str {
     }
 }
 
-/// Formats the time since a moment: `0.4s`, `12s`, `5m`, `3h`, `9d`.
+/// Formats the time since a moment.
 pub fn ago(then: Moment, now: Moment) -> String {
-    let millis = now.0.saturating_sub(then.0);
-    let seconds = millis / 1000;
-    match seconds {
-        0..10 => format!("{seconds}.{}s", millis % 1000 / 100),
-        10..120 => format!("{seconds}s"),
-        120..7_200 => format!("{}m", seconds / 60),
-        7_200..172_800 => format!("{}h", seconds / 3600),
-        _ => format!("{}d", seconds / 86_400),
-    }
+    duration(now.0.saturating_sub(then.0))
 }
 
 /// Describes the last failure of the connection to the server.
@@ -128,25 +121,5 @@ mod tests {
         let ended = json!({"name": "a", "pass": false, "end": "later", "status": null, "signal": null, "error": null,
             "took_ms": 1, "stderr": []});
         assert!(from_value::<CommandResult>(ended).is_ok());
-    }
-
-    #[test]
-    fn formats_ages_with_one_unit() {
-        let shown = |millis: u64| ago(Moment(1_000), Moment(1_000 + millis));
-        let ages = [
-            0,
-            450,
-            9_999,
-            10_000,
-            119_999,
-            120_000,
-            7_200_000,
-            172_800_000,
-        ];
-        assert_eq!(
-            ages.map(shown),
-            ["0.0s", "0.4s", "9.9s", "10s", "119s", "2m", "2h", "2d"]
-        );
-        assert_eq!(ago(Moment(5), Moment(3)), "0.0s");
     }
 }

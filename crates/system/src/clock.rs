@@ -3,7 +3,8 @@
 //! Deadlines use a clock that also runs while the system is suspended. So a node notices at once on
 //! resume that the server may have given its vote to other nodes.
 
-use chrono::{DateTime, Local, TimeDelta, Utc};
+use jiff::tz::TimeZone;
+use jiff::{Timestamp, ZonedDateTime};
 use libqdevice::base::Time;
 use libqdevice::report::{Heading, Moment};
 use rustix::time::{
@@ -27,7 +28,8 @@ pub fn now() -> Time {
 ///
 /// Returns `None` for a time in the future or before the boot.
 pub fn since_boot(moment: SystemTime) -> Option<Time> {
-    let age = SystemTime::from(wall_now()).duration_since(moment).ok()?;
+    let wall = SystemTime::try_from(Timestamp::now()).ok()?;
+    let age = wall.duration_since(moment).ok()?;
     let millis = now()
         .as_millis()
         .checked_sub(age.as_millis().try_into().ok()?)?;
@@ -35,13 +37,13 @@ pub fn since_boot(moment: SystemTime) -> Option<Time> {
 }
 
 /// Returns the current local time.
-pub fn wall_now() -> DateTime<Local> {
-    Local::now()
+pub fn wall_now() -> ZonedDateTime {
+    Timestamp::now().to_zoned_datetime(TimeZone::system())
 }
 
 /// Returns the milliseconds since 1970.
 pub fn wall_millis() -> u64 {
-    Utc::now().timestamp_millis().unsigned_abs()
+    Timestamp::now().as_millisecond().unsigned_abs()
 }
 
 /// Formats a moment for people, in local time with its zone: `2026-11-25 12:03:04 +0100`, or
@@ -56,13 +58,18 @@ pub fn precise_time_text(at: Moment) -> String {
 }
 
 fn with_zone(at: Moment, format: &str) -> String {
-    let millis = i64::try_from(at.0).unwrap_or(i64::MAX);
-    let moment = DateTime::from_timestamp_millis(millis).unwrap_or_default();
-    let local = moment.with_timezone(&Local);
-    if local.offset().local_minus_utc() == 0 {
-        return format!("{} UTC", local.format(format));
+    let local = local(at);
+    if local.offset().is_zero() {
+        return format!("{} UTC", local.strftime(format));
     }
-    format!("{} {}", local.format(format), local.format("%z"))
+    format!("{} {}", local.strftime(format), local.strftime("%z"))
+}
+
+/// Converts a moment to local time. One beyond the year 9999 becomes the start of 1970.
+fn local(at: Moment) -> ZonedDateTime {
+    let millis = i64::try_from(at.0).unwrap_or(i64::MAX);
+    let moment = Timestamp::from_millisecond(millis).unwrap_or(Timestamp::UNIX_EPOCH);
+    moment.to_zoned_datetime(TimeZone::system())
 }
 
 /// Returns an id of the current boot of this machine. `None` if it is unknown.
@@ -74,11 +81,8 @@ pub fn boot_id() -> Option<&'static str> {
 
 /// Formats a past moment as local time, as the status texts do: `2026-11-23T14:00:05`.
 pub fn wall_text(at: Time) -> String {
-    let elapsed = i64::try_from(now().since(at)).unwrap_or(i64::MAX);
-    let wall = TimeDelta::try_milliseconds(elapsed)
-        .and_then(|elapsed| wall_now().checked_sub_signed(elapsed))
-        .unwrap_or_else(|| DateTime::UNIX_EPOCH.into());
-    wall.format("%Y-%m-%dT%H:%M:%S").to_string()
+    let wall = local(wall_moment(at));
+    wall.strftime("%Y-%m-%dT%H:%M:%S").to_string()
 }
 
 /// Converts a time returned by [`now`] to calendar time.

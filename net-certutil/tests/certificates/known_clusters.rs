@@ -158,7 +158,8 @@ fn commands_leave_a_line_in_the_history() {
     host.tool_ok(&["backup", "/etc/corosync/moved.tar", "--move", "--yes"]);
     assert!(arbiter.daemon.child.wait().unwrap().success());
     host.run_ok(OURS.server, &["--restore", FILE]);
-    let history = host.tool_ok(&["history", "c"]);
+    assert!(!host.tool_ok(&["history", "c"]).contains("Wrote a backup"));
+    let history = host.tool_ok(&["history"]);
     for sentence in [
         "Created a token for cluster c, valid until 2",
         " for up to 3 nodes\n",

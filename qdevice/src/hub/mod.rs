@@ -193,7 +193,7 @@ impl<C: Corosync> Hub<'_, C> {
                 Wakeup::Link(server, event) => self.handle_for(server, Event::Link(event)).await,
                 Wakeup::Request(Incoming::Request(request)) => self.on_request(request).await,
                 Wakeup::Request(Incoming::Event(event)) => {
-                    self.event_publisher.publish_one(event);
+                    self.event_publisher.publish_one(*event);
                     None
                 }
                 // Used by the next connection.

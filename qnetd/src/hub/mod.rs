@@ -229,7 +229,7 @@ impl Hub {
                     self.handle(event);
                 }
             }
-            Incoming::Event(event) => self.event_publisher.publish_one(event),
+            Incoming::Event(event) => self.event_publisher.publish_one(*event),
         }
     }
 

@@ -6,6 +6,7 @@ use corosync_qdevice::run::daemon;
 use libqdevice::client::{CmapValue, QdeviceSettings};
 use qdevice_system::daemon_options::qdevice::Options;
 use qdevice_system::log::{Debug, Place};
+use qdevice_system::notify::hooks::run_as_child;
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::io::BufRead;
@@ -22,6 +23,10 @@ use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
     reason = "clap checks the required options"
 )]
 pub fn main(args: impl IntoIterator<Item = OsString>) -> ExitCode {
+    let args: Vec<OsString> = args.into_iter().collect();
+    if let Some(code) = run_as_child(&args) {
+        return code;
+    }
     let matches = match command().try_get_matches_from(args) {
         Ok(matches) => matches,
         Err(error) => error.exit(),

@@ -16,9 +16,9 @@ use qdevice_health::events::{
     ClusterHealth, Delivery, Errand, KnownClusters, MISSED, NodeProblems, Outbox, Source,
     StoredAlarms,
 };
-use qdevice_health::incidents::Item;
+use qdevice_health::incidents::{Item, Query};
 use qdevice_pki::certs::{JoinToken, OpenTokens, Side, read_deny_list};
-use qdevice_system::history::{HistoryFile, Query};
+use qdevice_system::history::HistoryFile;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -363,12 +363,13 @@ fn every_line_of_a_history_is_read() {
             let beside = path(release, &format!("{name}.json"));
             let file = HistoryFile::beside(beside.to_str().unwrap(), source).unwrap();
             let mut events = 0;
-            file.read(|head, _| events += usize::from(head.event != MISSED))
-                .unwrap();
+            file.read(None, |entry, _| {
+                events += usize::from(entry.event != MISSED);
+            })
+            .unwrap();
             let lines = read(release, &format!("{name}.history")).lines().count();
             assert_eq!(events, lines - 1, "{release}: {name}");
-            let excerpt = file.search(Query::default()).unwrap();
-            assert_eq!(excerpt.events.len(), events, "{release}: {name}");
+            let excerpt = file.select(Query::default(), |_, _| {}).unwrap();
             let is_restart = |item: &Item| match item {
                 Item::Incident(incident) => incident
                     .paragraph(|at| at.0.to_string())

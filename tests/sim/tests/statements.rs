@@ -47,6 +47,27 @@ fn daemons_tell_the_truth_and_miss_nothing() {
     check(&survey, "--statements", &REACHED);
 }
 
+/// Adds a power failure of all nodes to a world, and for every third one also of its arbiters.
+fn with_power_failure(seed: u64) -> Plan {
+    let mut plan = Plan::with_outages(seed);
+    let (at, duration) = (150_000 + seed * 1_700, 60_000 + seed % 7 * 20_000);
+    let arbiters = seed.is_multiple_of(3).then_some(FaultKind::CrashServer);
+    for kind in (0..plan.nodes).map(FaultKind::Crash).chain(arbiters) {
+        plan.faults.push(Fault { at, duration, kind });
+    }
+    plan.faults.sort_by_key(|fault| fault.at);
+    plan.faults_end = plan.faults_end.max(at + duration);
+    plan
+}
+
+#[test]
+fn histories_tell_the_truth_about_power_failures() {
+    let mut wrong = Survey::of(0..100, 2, with_power_failure).wrong;
+    let subjects = ["an account", "an incident", "the totals"];
+    wrong.retain(|kind, _| subjects.iter().any(|subject| kind.contains(subject)));
+    assert!(wrong.is_empty(), "{wrong:#?}");
+}
+
 #[test]
 fn daemons_tell_the_truth_about_tls() {
     let plan = |seed| Plan::with_outages(seed).with_tls_faults();

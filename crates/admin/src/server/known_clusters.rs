@@ -10,6 +10,7 @@ use libqdevice::base::{ClusterName, Millis};
 use libqdevice::report::{ClusterList, ClusterReport, LostCluster, Moment, ServerReport};
 use libqdevice::server::StoredRegistry;
 use qdevice_health::events::{KnownClusters, StoredAlarms};
+use qdevice_health::incidents::{Kind, NodeEvent};
 use qdevice_pki::certs::{CertError, Side, read_deny_list};
 use qdevice_system::deadline;
 use qdevice_system::ipc::QnetdJson;
@@ -219,38 +220,29 @@ fn last_seen(site: &ArbiterSite) -> BTreeMap<String, Moment> {
         return last_seen;
     };
     // The command `history` reports any faults.
-    let _ = file.read(|head, _| {
-        match (head.event, &head.cluster) {
-            ("node-connected", Some(cluster)) => {
-                connected.insert(cluster.to_string());
+    let _ = file.read(None, |entry, _| {
+        match (&entry.kind, entry.cluster) {
+            (Kind::Node(_, NodeEvent::Connected), Some(cluster)) => {
+                connected.insert(cluster);
             }
-            ("cluster-gone", Some(cluster)) => {
-                connected.remove(&**cluster);
-                last_seen.insert(cluster.to_string(), head.at_ms);
+            (Kind::ClusterGone, Some(cluster)) => {
+                connected.remove(&cluster);
+                last_seen.insert(cluster, entry.at_ms);
             }
             // The previous process had these clusters at least until its last event.
-            ("daemon-started", _) => {
+            (Kind::DaemonStarted { .. }, _) => {
                 last_seen.extend(take(&mut connected).into_iter().map(|it| (it, last_at)));
             }
             _ => {}
         }
-        if !EVENTS_OF_COMMANDS.contains(&head.event) {
-            last_at = head.at_ms;
+        // The commands also write while the daemon is down.
+        if !matches!(entry.kind, Kind::Backup | Kind::Command | Kind::Restored(_)) {
+            last_at = entry.at_ms;
         }
     });
     last_seen.extend(connected.into_iter().map(|it| (it, last_at)));
     last_seen
 }
-
-/// The events that the commands write, also while the daemon is down.
-const EVENTS_OF_COMMANDS: [&str; 6] = [
-    "certificate-signed",
-    "certificate-revoked",
-    "token-created",
-    "cluster-forgotten",
-    "backup-created",
-    "backup-restored",
-];
 
 #[cfg(test)]
 mod tests {

@@ -25,6 +25,8 @@ pub struct DeviceEventBuilder {
     forced: ForcedState,
     /// Whether [`EventKind::ServerUnavailable`] was already reported.
     reported_unavailable: bool,
+    /// The kinds of rejections that were reported since the last connection.
+    reported_rejections: Vec<ServerLoss>,
     health: NodeHealth,
 }
 
@@ -41,6 +43,7 @@ impl DeviceEventBuilder {
             quorum: Quorate::No.word(),
             forced: ForcedState::Off,
             reported_unavailable: false,
+            reported_rejections: Vec::new(),
             health: NodeHealth::default(),
         }
     }
@@ -76,15 +79,17 @@ impl DeviceEventBuilder {
             Notice::Connected { host, port } => {
                 self.is_connected = true;
                 self.reported_unavailable = false;
+                self.reported_rejections.clear();
                 let host = host.clone();
                 let port = *port;
                 out.push(EventKind::ServerConnected { host, port }.into());
             }
             Notice::ConnectFailed(fault) => {
-                self.ended(fault.loss(), fault.to_string(), out);
+                self.ended(fault.loss(), fault.to_string(), None, out);
             }
             Notice::Ended(reason) | Notice::EndedAgain(reason) => {
-                self.ended(reason.loss(), in_words(reason), out);
+                let (text, summary) = in_words(reason);
+                self.ended(reason.loss(), text, summary, out);
             }
             Notice::ForcePending(_) => self.force(ForcedState::Pending, None, out),
             Notice::ForceCast(ring) => {
@@ -254,10 +259,28 @@ impl DeviceEventBuilder {
     }
 
     /// Handles a lost connection or a failed attempt to connect. Only the first one of an outage is
-    /// reported.
-    fn ended(&mut self, loss: ServerLoss, text: String, out: &mut Vec<Event>) {
+    /// reported, but the history also gets the first rejection of each kind.
+    fn ended(
+        &mut self,
+        loss: ServerLoss,
+        text: String,
+        summary: Option<String>,
+        out: &mut Vec<Event>,
+    ) {
+        let rejections = [
+            ServerLoss::Refused,
+            ServerLoss::Incompatible,
+            ServerLoss::TlsFailed,
+        ];
+        let is_new_rejection =
+            rejections.contains(&loss) && !self.reported_rejections.contains(&loss);
+        if is_new_rejection {
+            self.reported_rejections.push(loss);
+        }
         let kind = if take(&mut self.is_connected) {
             EventKind::ServerDisconnected
+        } else if self.reported_unavailable && is_new_rejection {
+            EventKind::ServerRefused
         } else if self.reported_unavailable || loss == ServerLoss::Shutdown {
             return;
         } else {
@@ -266,26 +289,26 @@ impl DeviceEventBuilder {
         self.reported_unavailable = true;
         out.push(Event {
             reason: Some(loss.word()),
+            summary,
             text: Some(text),
             ..kind.into()
         });
     }
 }
 
-/// Describes the end of a connection. The log line has the number of an error instead, as in C.
-fn in_words(reason: &Reason) -> String {
+/// Describes the end of a connection, and for a rejection also its cause alone. The log line has
+/// the number of an error instead, as in C.
+fn in_words(reason: &Reason) -> (String, Option<String>) {
     let (Reason::InitRefused(code) | Reason::ServerError(code)) = reason else {
-        return reason.to_string();
+        let mismatch = reason.tls_mismatch().map(|it| it.to_string());
+        return (reason.to_string(), mismatch);
     };
     let why = match ReplyErrorCode::from_number(*code) {
         Some(code) => code.word().replace('-', " "),
         None => "this version does not recognise the reason".to_owned(),
     };
-    format!("{REJECTED}: {why}")
+    (format!("The arbiter rejected this node: {why}"), Some(why))
 }
-
-/// Start of the text of an event about a rejection.
-pub(crate) const REJECTED: &str = "The arbiter rejected this node";
 
 #[cfg(test)]
 mod tests {

@@ -4,7 +4,7 @@ use libqdevice::base::{
     AboutNode, Absence, Algorithm, Change, ClusterName, NodeId, NodeName, NodeNames, Protection,
     RingId, TieBreaker, Time,
 };
-use serde::{Serialize, Serializer};
+use serde::{Deserialize, Serialize, Serializer};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -36,6 +36,9 @@ pub struct Event {
     /// Reason: a word from the tables in docs/reference/dbus.md.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reason: Option<&'static str>,
+    /// The announcement of a node before `node-disconnected`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub farewell: Option<Farewell>,
     /// The open problems, in an event about the health of a cluster that is still monitored.
     #[serde(flatten)]
     pub alarm: Option<Box<Alarm>>,
@@ -45,6 +48,18 @@ pub struct Event {
     /// Explanation as text.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub text: Option<String>,
+}
+
+/// The way in which the daemon of a node has announced its end.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(rename_all = "kebab-case")]
+pub enum Farewell {
+    /// It has withdrawn its vote, and has stopped cleanly.
+    Stop,
+    /// It has exited without withdrawing its vote, as for a restart or after a crash of corosync.
+    #[serde(other)]
+    Exit,
 }
 
 /// The problems that are open after an event.
@@ -173,6 +188,8 @@ pub enum EventKind {
     /// The server withholds the vote while the event's node may still hold it. Without a node, it
     /// waits for all nodes, because the cluster has used another server.
     VoteWithheld { at_most_ms: Option<u64> },
+    /// The server was already unavailable, and now it and this node do not accept each other.
+    ServerRefused,
     /// An administrator has requested a takeover.
     TakeOverRequested,
     /// A program on the arbiter host has signed a certificate, which the text describes.
@@ -222,6 +239,7 @@ impl From<EventKind> for Event {
             names: NodeNames::default(),
             change: None,
             reason: None,
+            farewell: None,
             alarm: None,
             summary: None,
             text: None,
@@ -241,9 +259,12 @@ impl EventKind {
             .to_owned()
     }
 
-    /// Whether this event of the server is only stored in the history.
+    /// Whether this event of a state machine is only stored in the history.
     pub const fn is_only_stored(&self) -> bool {
-        matches!(self, Self::AbsenceReported(_) | Self::VoteWithheld { .. })
+        matches!(
+            self,
+            Self::AbsenceReported(_) | Self::VoteWithheld { .. } | Self::ServerRefused
+        )
     }
 
     /// Whether hooks run for this event. They do not run for reports of the membership, the

@@ -13,23 +13,17 @@ mod sentence;
 mod server_events;
 
 pub use device_event_builder::DeviceEventBuilder;
-pub(crate) use device_event_builder::REJECTED;
-pub use event::{Alarm, Event, EventKind, Restart};
+pub use event::{Alarm, Event, EventKind, Farewell, Restart};
 pub use health::{
     ClusterHealth, KnownClusters, NodeHealth, NodeProblems, Troubles, UnknownCluster,
 };
 pub use history_filter::HistoryFilter;
 pub use mail::{Cleared, Delivery, Errand, Mail, Outbox, Receipt, StoredAlarms};
 pub use record::{Record, SCHEMA, Source};
-pub(crate) use sentence::reason_text;
 pub use server_events::{RejectionLimit, server_events};
 
 /// Word for the vote of a node that has none yet, or is disconnected.
 pub const NO_VOTE: &str = "none";
-
-/// Text of `node-disconnected` after a clean stop. Stored histories show such a stop in no other
-/// way, so the text must not change.
-pub(crate) const CLEAN_STOP: &str = "its daemon has stopped cleanly";
 
 /// Name of the event that marks a gap in the history.
 pub const MISSED: &str = "events-missed";

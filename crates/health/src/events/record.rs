@@ -1,5 +1,5 @@
 use super::Event;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 /// Version of the JSON format of [`Record`]. It stays the same when fields are added.
 pub const SCHEMA: u32 = 1;
@@ -21,7 +21,7 @@ pub struct Record {
 }
 
 /// Daemon that reports an event.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 pub enum Source {

@@ -115,6 +115,7 @@ impl fmt::Display for Event {
             }
             EventKind::ServerDisconnected => write!(f, "Disconnected from the arbiter: {text}"),
             EventKind::ServerUnavailable => write!(f, "The arbiter is unavailable: {text}"),
+            EventKind::ServerRefused => write!(f, "The arbiter is still unavailable: {text}"),
             EventKind::QuorumChanged => write!(f, "The partition of {node} is {new}"),
             EventKind::ForceChanged => match self.reason {
                 Some(reason) => write!(f, "The vote of {node} is no longer forced ({reason})"),
@@ -230,7 +231,7 @@ fn vote_text(word: &str) -> &'static str {
 }
 
 /// Returns the reason of a vote as a clause. `word` is that of the reason.
-pub(crate) fn reason_text(word: &str) -> &'static str {
+fn reason_text(word: &str) -> &'static str {
     VoteReason::ALL
         .into_iter()
         .find(|reason| reason.word() == word)

@@ -1,6 +1,6 @@
 //! Events of the server, from its notices.
 
-use super::{CLEAN_STOP, Event, EventKind, NO_VOTE};
+use super::{Event, EventKind, Farewell, NO_VOTE};
 use libqdevice::base::{
     AboutNode, Change, ClusterName, DisconnectReason, Heuristics, NodeAddresses, NodeId,
     RejectReason, RingId, Time, Trigger, Vote, VoteReason,
@@ -55,12 +55,17 @@ pub fn server_events(notice: &Notice) -> Vec<Event> {
             change,
             reason,
             is_clean_stop,
+            has_announced_end,
             is_last,
-            ..
         } if client.node.is_some() => {
             let mut events = departure(client, *ring, change.as_ref(), *reason);
-            if let (Some(event), true) = (events.last_mut(), is_clean_stop) {
-                event.text = Some(CLEAN_STOP.to_owned());
+            match events.last_mut() {
+                Some(event) if *is_clean_stop => {
+                    event.farewell = Some(Farewell::Stop);
+                    event.text = Some("its daemon has stopped cleanly".to_owned());
+                }
+                Some(event) if *has_announced_end => event.farewell = Some(Farewell::Exit),
+                Some(_) | None => {}
             }
             if *is_last {
                 events.push(of_cluster(client, EventKind::ClusterGone));

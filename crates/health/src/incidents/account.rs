@@ -1,16 +1,16 @@
 //! The sentences of an incident.
 
 use super::entry::between;
-use super::incident::{End, Fact, Incident, Period, Step, Wait};
-use crate::events::{Restart, Source, reason_text};
+use super::incident::{Blackout, End, Fact, Ground, Incident, Period, Step, Wait};
+use crate::events::{Restart, Source};
 use crate::times::{TimeText, duration};
-use libqdevice::base::phrases::{nodes, verb};
+use libqdevice::base::phrases::{nodes, sentence, verb};
 use libqdevice::base::{DisconnectReason, NodeId, ServerLoss, VoteReason, is_unprintable};
 use libqdevice::report::Moment;
 
 impl Incident {
-    /// Returns the account: who had no quorum, what happened in which order, what the daemon cannot
-    /// know, and the end. Each element is a line, and a routine incident has only one.
+    /// Returns the account: what happened to the quorum, the steps, what the daemon cannot know,
+    /// and the end. Each element is a line, and a routine incident has only one.
     pub fn account(&self, time_text: TimeText) -> Vec<String> {
         let writer = Writer {
             incident: self,
@@ -47,21 +47,22 @@ type Group = (Vec<NodeId>, Period);
 impl Writer<'_> {
     fn full(&self) -> Vec<String> {
         let incident = self.incident;
-        let mut lines = self.outages();
+        let mut lines = self.headline();
+        // On a node, the lack of knowledge may be the main news.
+        let mut unknown = self.unknown(&incident.unknown);
         if lines.is_empty() {
-            let (cluster, who) = (&incident.cluster, self.observer());
-            lines.push(format!("{who} saw no loss of quorum in cluster {cluster}."));
+            lines.extend(unknown.take());
         }
         // A start is only news after a stop, and a death without a time already mentions it.
         let is_shown = |step: &&Step| {
             let is_told =
                 |other: &Step| matches!(other.fact, Fact::DaemonDied { .. }) && other.at == step.at;
             step.at >= incident.began_at
-                && (step.fact != Fact::DaemonStarted || !incident.steps.iter().any(is_told))
+                && (step.fact != Fact::DaemonStarted(None) || !incident.steps.iter().any(is_told))
         };
         let steps: Vec<&Step> = incident.steps.iter().filter(is_shown).collect();
         lines.extend(self.steps(&steps));
-        lines.extend(self.unknown(&incident.unknown));
+        lines.extend(unknown);
         lines.extend(self.ending());
         lines
     }
@@ -71,12 +72,21 @@ impl Writer<'_> {
         let failures: Vec<&Step> = incident.failures().collect();
         let first = self.clause(failures[0]);
         let mut sentences = vec![format!("In cluster {}, {first}.", incident.cluster)];
-        sentences.extend(self.steps(&failures[1..]));
-        sentences.extend(self.outages());
+        let is_update = |step: &&Step| matches!(step.fact, Fact::DaemonStarted(Some(_)));
+        let mut others = failures[1..].to_vec();
+        others.extend(incident.steps.iter().filter(is_update));
+        others.sort_by_key(|step| step.at);
+        sentences.extend(self.steps(&others));
+        let has_blackout = incident.source == Source::Qnetd && !incident.blackouts.is_empty();
+        if has_blackout {
+            sentences.extend(self.blackouts());
+        }
+        sentences.extend(self.outages(&groups(&incident.outages)));
         // It goes without saying that a stopped daemon reports nothing about its own node.
         let mut unknown = incident.unknown.clone();
         unknown.retain(|period| {
             incident.source == Source::Qnetd
+                && !has_blackout
                 && !failures.iter().any(|it| it.nodes.contains(&period.node))
         });
         sentences.extend(self.unknown(&unknown));
@@ -84,37 +94,106 @@ impl Writer<'_> {
         sentences
     }
 
-    fn outages(&self) -> Vec<String> {
-        let groups = groups(&self.incident.outages);
+    /// Returns what happened to the quorum. Empty on a node that does not know.
+    fn headline(&self) -> Vec<String> {
+        let incident = self.incident;
+        let mut groups = groups(&incident.outages);
+        let mut lines = Vec::new();
+        match (incident.source, &incident.blackouts[..], &groups[..]) {
+            (Source::Qdevice, _, [(ids, period), ..]) => {
+                let (cluster, who, when) = (&incident.cluster, self.nodes(ids), self.when(period));
+                lines.push(format!("In cluster {cluster}, {who} had no quorum {when}."));
+                groups.remove(0);
+            }
+            (Source::Qdevice, _, []) if !incident.unknown.is_empty() => {}
+            (_, [], [(ids, period), ..]) => {
+                let (who, when) = (self.nodes(ids), self.when(period));
+                lines.push(format!("{}, and {who} had none {when}.", self.kept()));
+                groups.remove(0);
+            }
+            (_, [], []) => lines.push(format!("{}.", self.kept())),
+            (_, [only], [_]) if only.is_certain => return self.blackouts(),
+            (_, [_, ..], _) => lines = self.blackouts(),
+        }
+        lines.extend(self.outages(&groups));
+        lines
+    }
+
+    /// Returns the start of a sentence about a cluster that always had a node with quorum.
+    fn kept(&self) -> String {
+        let incident = self.incident;
+        let subject = if incident.has_gap {
+            "As far as the history shows, cluster"
+        } else {
+            "Cluster"
+        };
+        let place = match incident.kept_on.len() {
+            0 => " on at least one node at any time".to_owned(),
+            count if count == incident.cluster_size => String::new(),
+            _ => format!(" on {}", self.nodes(&incident.kept_on)),
+        };
+        format!("{subject} {} kept its quorum{place}", incident.cluster)
+    }
+
+    fn blackouts(&self) -> Vec<String> {
+        let incident = self.incident;
+        let (cluster, all) = (&incident.cluster, &incident.blackouts);
+        let (shown, rest) = all.split_at(all.len().min(MAX_BLACKOUTS));
+        let when = |it: &Blackout| self.uncertain_span(it.is_start_known, it.from, it.until);
+        let mut sentences = Vec::new();
+        for blackout in shown {
+            let when = when(blackout);
+            sentences.push(if blackout.is_certain {
+                format!("Cluster {cluster} had no quorum {when}.")
+            } else {
+                format!("No node of cluster {cluster} is known to have had quorum {when}.")
+            });
+        }
+        if let Some(last) = rest.last() {
+            let count = rest.len() + incident.omitted.blackouts;
+            sentences.push(format!(
+                "There {} in which no node is known to have had quorum, the last one {}.",
+                more(count, "period"),
+                when(last)
+            ));
+        }
+        if incident.restarted.len() >= incident.cluster_size && !incident.is_planned() {
+            sentences.push(format!(
+                "corosync-qdevice has started again on {}, as after a reboot.",
+                self.nodes(&incident.restarted)
+            ));
+        }
+        sentences
+    }
+
+    fn outages(&self, groups: &[Group]) -> Vec<String> {
         let (shown, rest) = groups.split_at(groups.len().min(MAX_OUTAGES));
         let mut sentences = Vec::new();
         for (ids, period) in shown {
-            let is_brief = |until| between(period.from_ms, until) < 1_000;
-            let when = if period.is_start_known && period.is_end_known {
-                self.span(period)
-            } else if !period.is_end_known && period.until_ms.is_some_and(is_brief) {
-                format!("from {}, for an unknown time", self.time(period.from_ms))
-            } else {
-                format!("at least {}", self.span(period))
-            };
-            sentences.push(format!(
-                "Cluster {} had no quorum on {} {when}.",
-                self.incident.cluster,
-                self.nodes(ids)
-            ));
+            let (who, when) = (self.nodes(ids), self.when(period));
+            sentences.push(format!("{} had no quorum {when}.", sentence(&who)));
         }
         if let Some((_, last)) = rest.last() {
             sentences.push(format!(
                 "There {} on {}, the last one {}.",
-                match rest.len() {
-                    1 => "was 1 more outage".to_owned(),
-                    count => format!("were {count} more outages"),
-                },
+                more(rest.len() + self.incident.omitted.outages, "outage"),
                 self.nodes(&all_nodes(rest)),
-                self.span(last)
+                self.span(last.from_ms, last.until_ms)
             ));
         }
         sentences
+    }
+
+    fn when(&self, outage: &Period) -> String {
+        let is_brief = |until| between(outage.from_ms, until) < 1_000;
+        let span = self.span(outage.from_ms, outage.until_ms);
+        if outage.is_start_known && outage.is_end_known {
+            span
+        } else if !outage.is_end_known && outage.until_ms.is_some_and(is_brief) {
+            format!("from {}, for an unknown time", self.time(outage.from_ms))
+        } else {
+            format!("at least {span}")
+        }
     }
 
     fn steps(&self, steps: &[&Step]) -> Vec<String> {
@@ -136,7 +215,8 @@ impl Writer<'_> {
         let omitted = steps.len() - FIRST_STEPS - LAST_STEPS;
         let mut sentences: Vec<String> = steps[..FIRST_STEPS].iter().map(sentence).collect();
         sentences.push(format!(
-            "{omitted} more changes followed, which history --events lists."
+            "{} more changes followed, which history --events lists.",
+            omitted + self.incident.omitted.steps
         ));
         sentences.extend(steps[FIRST_STEPS + omitted..].iter().map(sentence));
         sentences
@@ -145,12 +225,7 @@ impl Writer<'_> {
     fn unknown(&self, periods: &[Period]) -> Option<String> {
         let groups = groups(periods);
         let describe = |(ids, period): &Group| {
-            let when = match (period.is_start_known, period.until_ms) {
-                (true, Some(_)) => self.span(period),
-                (true, None) => format!("after {}", self.time(period.from_ms)),
-                (false, Some(until)) => format!("for some time before {}", self.time(until)),
-                (false, None) => "since this daemon went down".to_owned(),
-            };
+            let when = self.uncertain_span(period.is_start_known, period.from_ms, period.until_ms);
             format!("{} had quorum {when}", self.nodes(ids))
         };
         let what = match &groups[..] {
@@ -160,7 +235,7 @@ impl Writer<'_> {
             _ => format!(
                 "{} had quorum during {} periods without reports",
                 self.nodes(&all_nodes(&groups)),
-                groups.len()
+                groups.len() + self.incident.omitted.unknown
             ),
         };
         Some(format!("{} cannot know whether {what}.", self.observer()))
@@ -178,11 +253,18 @@ impl Writer<'_> {
         } else {
             String::new()
         };
-        let mut sentences = vec![match incident.end {
+        let mut sentences = Vec::new();
+        if incident.repetitions > 0 {
+            let count = incident.repetitions + 1;
+            sentences.push(format!(
+                "The failure occurred {count} times, with recoveries in between."
+            ));
+        }
+        sentences.push(match incident.end {
             End::Healthy => format!("The cluster was healthy again at {at}{after}."),
             End::Unmonitored => format!("This host has not monitored the cluster since {at}."),
             End::Ongoing => "The history shows no recovery yet.".to_owned(),
-        }];
+        });
         if incident.has_gap {
             sentences.push("Events are missing, so this account may be incomplete.".to_owned());
         }
@@ -201,6 +283,7 @@ impl Writer<'_> {
                 format!("{who} stopped corosync-qdevice and left")
             }
             Fact::NodeStopped => format!("{who} stopped corosync-qdevice cleanly"),
+            Fact::NodeRestarted => format!("{who} restarted corosync-qdevice"),
             Fact::Disconnected(reason) => disconnect_text(&who, *reason),
             Fact::Left => format!("{who} dropped out of the membership"),
             Fact::Split(parts) => {
@@ -212,8 +295,11 @@ impl Writer<'_> {
             Fact::ArbiterUnavailable(loss) => {
                 format!("this node could not connect, because {}", loss_text(*loss))
             }
-            Fact::Rejected(why) if why.is_empty() => loss_text(Some(ServerLoss::Refused)).into(),
-            Fact::Rejected(why) => format!("{} ({why})", loss_text(Some(ServerLoss::Refused))),
+            Fact::Rejected(loss, why) if why.is_empty() => loss_text(Some(*loss)).to_owned(),
+            Fact::Rejected(loss, why) => format!("{} ({why})", loss_text(Some(*loss))),
+            Fact::BackupEnds => {
+                "the backup was made from which this arbiter was later restored".into()
+            }
             Fact::DaemonStopped => format!("{daemon} was stopped cleanly"),
             Fact::DaemonDied { restart, .. } => {
                 let host = match restart {
@@ -224,28 +310,30 @@ impl Writer<'_> {
                 format!("{daemon} went down without a clean stop{host}")
             }
             Fact::Alarm(summary) => format!("{daemon} raised an alarm: {summary}"),
-            Fact::DaemonStarted => format!("{daemon} started"),
-            Fact::HeuristicsFailed => format!("the heuristics of {who} failed"),
-            Fact::Granted(reason, waits) => {
-                let mut text = format!("the partition of {who} got the vote");
-                if reason != VoteReason::ServerDecision.word() {
-                    text = format!("{text}, because {}", reason_text(reason));
-                }
-                if !waits.is_empty() {
-                    text = format!("{text}. It had waited {}", self.waits(waits));
-                }
-                text
+            Fact::DaemonStarted(None) => format!("{daemon} started"),
+            Fact::DaemonStarted(Some(version)) => {
+                format!("{daemon} started with the new version {version}")
             }
+            Fact::HeuristicsFailed => format!("the heuristics of {who} failed"),
+            Fact::Granted(ground, waits) if waits.is_empty() => self.grant(&step.nodes, ground),
+            Fact::Granted(ground, waits) => {
+                let grant = self.grant(&step.nodes, ground);
+                format!("{grant}. It had waited {}", self.waits(waits))
+            }
+            Fact::Unanswered => format!(
+                "the arbiter sent the vote to {who}, which then timed out, so no node is known to \
+                 have got it"
+            ),
             Fact::NotGranted(waits) => format!(
                 "the partition of {who} was chosen for the vote, but the choice changed after it \
                  had waited {}",
                 self.waits(waits)
             ),
             Fact::Denied(_) if step.nodes.is_empty() => "no partition could get the vote".into(),
-            Fact::Denied(reason) if reason == VoteReason::ServerDecision.word() => {
+            Fact::Denied(VoteReason::ServerDecision) => {
                 format!("the arbiter denied {who} the vote")
             }
-            Fact::Denied(reason) => format!("{who} lost the vote, because {}", reason_text(reason)),
+            Fact::Denied(reason) => format!("{who} lost the vote, because {}", reason.clause()),
             Fact::AwaitsAllNodes => "the arbiter withheld the vote until all nodes had connected, \
                                      because the cluster had used another arbiter"
                 .to_owned(),
@@ -254,6 +342,23 @@ impl Writer<'_> {
                 verb(&step.nodes, "was", "were")
             ),
         }
+    }
+
+    fn grant(&self, winners: &[NodeId], ground: &Ground) -> String {
+        let who = self.nodes(winners);
+        let why = match ground {
+            Ground::Rule(VoteReason::Alone | VoteReason::ServerDecision)
+                if winners.len() == 1 && self.incident.kept_on == winners =>
+            {
+                return format!("{who} got the vote and kept running alone");
+            }
+            Ground::Rule(VoteReason::ServerDecision) => String::new(),
+            Ground::Rule(reason) => format!(", because {}", reason.clause()),
+            Ground::Heuristics(ids) => {
+                format!(", because the heuristics failed on {}", self.nodes(ids))
+            }
+        };
+        format!("the partition of {who} got the vote{why}")
     }
 
     fn waits(&self, waits: &[(Wait, u64)]) -> String {
@@ -281,13 +386,23 @@ impl Writer<'_> {
         nodes(&self.incident.names, ids)
     }
 
-    fn span(&self, period: &Period) -> String {
-        let from = self.time(period.from_ms);
-        let Some(until) = period.until_ms else {
-            return format!("from {from} on");
+    fn span(&self, from: Moment, until: Option<Moment>) -> String {
+        let start = self.time(from);
+        let Some(until) = until else {
+            return format!("from {start} on");
         };
-        let length = duration(between(period.from_ms, until));
-        format!("from {from} to {} ({length})", self.time(until))
+        let length = duration(between(from, until));
+        format!("from {start} to {} ({length})", self.time(until))
+    }
+
+    /// Formats a time without reports. After a crash, `from` is only the earliest possible start.
+    fn uncertain_span(&self, is_start_known: bool, from: Moment, until: Option<Moment>) -> String {
+        match (is_start_known, until) {
+            (true, Some(_)) => self.span(from, until),
+            (true, None) => format!("after {}", self.time(from)),
+            (false, Some(until)) => format!("for some time before {}", self.time(until)),
+            (false, None) => "since this daemon went down".to_owned(),
+        }
     }
 
     /// Formats a time, without its date and zone if they are those of the start.
@@ -333,6 +448,13 @@ fn groups(periods: &[Period]) -> Vec<Group> {
     groups
 }
 
+fn more(count: usize, noun: &str) -> String {
+    match count {
+        1 => format!("was 1 more {noun}"),
+        _ => format!("were {count} more {noun}s"),
+    }
+}
+
 fn all_nodes(groups: &[Group]) -> Vec<NodeId> {
     let mut ids: Vec<NodeId> = groups.iter().flat_map(|(ids, _)| ids.clone()).collect();
     ids.sort_unstable();
@@ -372,8 +494,9 @@ const fn loss_text(loss: Option<ServerLoss>) -> &'static str {
     }
 }
 
-/// Number of outages that get a sentence of their own.
-const MAX_OUTAGES: usize = 4;
+/// Numbers of outages and blackouts that get a sentence of their own.
+const MAX_OUTAGES: usize = 3;
+const MAX_BLACKOUTS: usize = 2;
 
 /// Numbers of steps that the account of a long incident keeps at its start and at its end.
 const FIRST_STEPS: usize = 8;

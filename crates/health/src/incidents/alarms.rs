@@ -1,10 +1,9 @@
 //! The problems that only an alarm reveals, such as a wrong setting or the loss of one of three
 //! arbiters.
 
-use super::entry::Entry;
+use super::entry::Health;
 use crate::Problem;
 use libqdevice::base::NodeId;
-use libqdevice::report::HealthState;
 
 /// The words of the problems in the last event about health.
 #[derive(Debug, Default)]
@@ -40,12 +39,12 @@ impl Alarms {
     ///
     /// An alarm follows its failure by some seconds and can outlast it by minutes, so the other
     /// events are the better source wherever they exist.
-    pub(super) fn update(&mut self, entry: &Entry, seen: Seen) -> bool {
-        let problems = entry.problems.clone().unwrap_or_default();
+    pub(super) fn update(&mut self, health: &Health, seen: Seen) -> bool {
+        let problems = health.problems.clone();
         self.unexplained.retain(|word| problems.contains(word));
         let known = self.unexplained.len();
         // An unstable problem need not be present.
-        if entry.reason() != HealthState::Unstable.word() {
+        if !health.is_unstable {
             let is_news = |word: &&String| !self.open.contains(word) && !seen.explains(word);
             let news = problems.iter().filter(is_news);
             self.unexplained.extend(news.cloned());

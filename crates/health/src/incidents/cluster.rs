@@ -3,34 +3,21 @@
 //! Whatever the events have not shown yet counts as healthy, because they may begin at any point.
 
 use super::alarms::{Alarms, Seen};
-use super::entry::{Entry, between};
-use super::incident::{End, Fact, Incident, Step};
+use super::blackouts::Window;
+use super::entry::{Entry, Health, Kind, NodeEvent, before, between};
+use super::incident::{End, Fact, Incident, Omitted, Step};
+use super::nodes::{Node, Sight, ground, partitions};
 use super::quorum::Quorum;
 use super::steps::Steps;
+use super::tally::Tally;
 use super::votes::Votes;
-use crate::events::{CLEAN_STOP, MISSED, REJECTED, Restart, Source};
-use libqdevice::base::{DisconnectReason, Heuristics, NodeId, NodeNames, Quorate, ServerLoss};
+use crate::events::{Farewell, Source};
+use libqdevice::base::{
+    DisconnectReason, Heuristics, NodeId, NodeNames, Quorate, RingId, ServerLoss,
+};
 use libqdevice::report::Moment;
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem::{replace, take};
-
-/// The events about a cluster that an account is made of.
-pub(super) const EVENTS: [&str; 14] = [
-    "absence-reported",
-    "health-changed",
-    "heuristics-changed",
-    "membership-reported",
-    "node-connected",
-    "node-disconnected",
-    "partition-chosen",
-    "quorum-changed",
-    "quorum-reported",
-    "server-connected",
-    "server-disconnected",
-    "server-unavailable",
-    "vote-changed",
-    "vote-withheld",
-];
 
 #[derive(Debug)]
 pub(super) struct Cluster {
@@ -42,6 +29,12 @@ pub(super) struct Cluster {
     own: Option<NodeId>,
     arbiter: Arbiter,
     is_daemon_stopped: bool,
+    /// The version of the daemon's last start.
+    version: Option<String>,
+    /// The number of the daemon's starts since the last event of a node.
+    starts: usize,
+    /// The nodes that have returned with a new daemon during this incident.
+    restarted: BTreeSet<NodeId>,
     steps: Steps,
     quorum: Quorum,
     votes: Votes,
@@ -50,28 +43,6 @@ pub(super) struct Cluster {
     last_event_at: Moment,
     /// `None` while the cluster has a problem.
     healthy_since: Option<Moment>,
-}
-
-#[derive(Debug, Default)]
-struct Node {
-    sight: Sight,
-    /// Its last membership. Empty until it has reported one.
-    members: BTreeSet<NodeId>,
-    /// Whether the last report of another node lacks it.
-    has_left: bool,
-    /// The last event of the process that died while this node was connected to it.
-    last_heard_by: Option<Moment>,
-}
-
-/// Whether the daemon receives the reports of a node.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-enum Sight {
-    /// No event has shown that it does not.
-    #[default]
-    Present,
-    Lost,
-    /// The node has connected, but has not reported yet.
-    Awaited,
 }
 
 /// The connection of this node to its arbiter.
@@ -84,7 +55,7 @@ enum Arbiter {
 }
 
 impl Cluster {
-    pub(super) fn new(source: Source) -> Self {
+    pub(super) fn new(source: Source, window: Window) -> Self {
         Self {
             source,
             name: String::new(),
@@ -93,8 +64,11 @@ impl Cluster {
             own: None,
             arbiter: Arbiter::Connected,
             is_daemon_stopped: false,
+            version: None,
+            starts: 0,
+            restarted: BTreeSet::new(),
             steps: Steps::default(),
-            quorum: Quorum::default(),
+            quorum: Quorum::new(window),
             votes: Votes::default(),
             alarms: Alarms::default(),
             has_gap: false,
@@ -108,11 +82,16 @@ impl Cluster {
         self.nodes.is_empty()
     }
 
+    /// Whether no node has connected during many restarts of the daemon.
+    pub(super) fn is_long_absent(&self) -> bool {
+        self.starts > MAX_STARTS && !self.is_daemon_stopped
+    }
+
     /// Handles the next event. Adds an incident that has ended to `out`.
-    pub(super) fn follow(&mut self, entry: &Entry, out: &mut Vec<Incident>) {
+    pub(super) fn follow(&mut self, entry: &Entry, out: &mut Tally) {
         let at = entry.at_ms;
         // A daemon that had died could not raise an alarm.
-        if entry.event != "daemon-started" {
+        if !matches!(entry.kind, Kind::DaemonStarted { .. } | Kind::Restored(_)) {
             self.drop_removed_nodes(at, out);
         }
         self.settle_vote(at);
@@ -120,7 +99,7 @@ impl Cluster {
             .healthy_since
             .is_some_and(|since| since.0.abs_diff(at.0) >= HEALTHY_MS)
         {
-            out.extend(self.take_incident(End::Healthy));
+            self.end_incident(End::Healthy, at, out);
         }
         if self.is_of_other_node(entry) {
             // The host has been set up again, and its daemon has just started.
@@ -128,38 +107,47 @@ impl Cluster {
             self.arbiter = Arbiter::Awaited;
         }
         self.learn_names(entry);
-        match (entry.event.as_str(), entry.node) {
-            ("daemon-started", _) => self.on_start(at),
-            ("daemon-stopped", _) => self.on_stop(at),
-            ("unplanned-restart", _) => {
-                let restart = Restart::of_word(entry.reason.as_deref());
-                self.steps.explain_restart(at, restart);
-            }
-            ("server-connected", _) => self.arbiter = Arbiter::Connected,
-            ("server-disconnected" | "server-unavailable", _) => self.on_arbiter_lost(entry),
-            ("partition-chosen", _) => {
-                for step in self.votes.on_choice(entry) {
+        match &entry.kind {
+            Kind::DaemonStarted { version } => self.on_start(at, version),
+            Kind::DaemonStopped => self.on_stop(at, Fact::DaemonStopped),
+            Kind::UnplannedRestart(restart) => self.steps.explain_restart(at, *restart),
+            Kind::ServerConnected => self.arbiter = Arbiter::Connected,
+            Kind::ServerLost { loss, detail } => self.on_arbiter_lost(at, *loss, detail),
+            Kind::PartitionChosen { nodes, reason } => {
+                let ground = ground(&self.nodes, nodes, *reason);
+                for step in self.votes.on_choice(at, nodes.clone(), ground) {
                     self.add_vote(step);
                 }
             }
-            ("vote-withheld", Some(holder)) => self.on_withheld(holder),
-            ("vote-withheld", None) => self.steps.add(at, Vec::new(), Fact::AwaitsAllNodes),
-            ("health-changed", _) if entry.problems.is_none() => self.end_monitoring(at, out),
-            ("health-changed", _) => self.on_health(entry),
-            (MISSED, _) => self.has_gap |= self.healthy_since.is_none() && !self.is_empty(),
-            (event, Some(node)) if EVENTS.contains(&event) => self.on_node(node, entry),
-            _ => return,
+            Kind::VoteWithheld(Some(holder)) => self.on_withheld(*holder),
+            Kind::VoteWithheld(None) => self.steps.add(at, Vec::new(), Fact::AwaitsAllNodes),
+            Kind::Unmonitored => self.end_monitoring(at, out),
+            Kind::Health(health) => self.on_health(at, health),
+            Kind::Gap(since) => self.on_gap(*since, at),
+            Kind::Restored(since) => {
+                self.on_stop(*since, Fact::BackupEnds);
+                self.on_gap(None, at);
+            }
+            Kind::Node(id, event) => self.on_node(*id, at, event),
+            Kind::ClusterGone
+            | Kind::ClientRejected { .. }
+            | Kind::Backup
+            | Kind::Command
+            | Kind::Minor
+            | Kind::Note => return,
         }
         self.last_event_at = at;
         self.update_health(at);
+        self.steps.shorten();
+        self.quorum.shorten(self.nodes.len());
     }
 
     /// Adds the last incident to `out`.
-    pub(super) fn finish(mut self, now: Moment, out: &mut Vec<Incident>) {
+    pub(super) fn finish(mut self, now: Moment, out: &mut Tally) {
         self.drop_removed_nodes(now, out);
         self.settle_vote(now);
         let end = self.healthy_since.map_or(End::Ongoing, |_| End::Healthy);
-        out.extend(self.take_incident(end));
+        self.end_incident(end, now, out);
     }
 
     /// Whether the history of a node continues with another cluster or node id.
@@ -174,19 +162,26 @@ impl Cluster {
         if let Some(name) = &entry.cluster {
             self.name.clone_from(name);
         }
-        for (node, name) in entry.names() {
-            if self.names.len() < MAX_NODES {
-                self.names.set(node, name);
+        for (node, name) in &entry.names {
+            if self.names.len() < MAX_NODES && self.names.get(*node) != Some(name) {
+                self.names.set(*node, name.clone());
             }
         }
     }
 
-    fn on_node(&mut self, id: NodeId, entry: &Entry) {
+    fn on_gap(&mut self, since: Option<Moment>, at: Moment) {
+        self.has_gap |= self.healthy_since.is_none() && !self.is_empty();
+        if let Some(since) = since {
+            self.quorum.on_gap(since, at);
+        }
+    }
+
+    fn on_node(&mut self, id: NodeId, at: Moment, event: &NodeEvent) {
         if self.nodes.len() >= MAX_NODES && !self.nodes.contains_key(&id) {
             self.has_gap = true;
             return;
         }
-        let at = entry.at_ms;
+        self.starts = 0;
         let node = self.nodes.entry(id).or_default();
         if self.source == Source::Qdevice && self.own.replace(id).is_none() {
             // The event of the start has not said which node this is.
@@ -194,34 +189,42 @@ impl Cluster {
                 node.sight = Sight::Awaited;
             }
         }
-        match entry.event.as_str() {
-            "node-connected" => node.sight = Sight::Awaited,
-            "node-disconnected" => self.on_disconnect(id, entry),
-            "membership-reported" => self.on_membership(id, entry),
-            "quorum-reported" | "quorum-changed" => {
-                if [&*entry.quorum, &*entry.new].contains(&Quorate::Yes.word()) {
-                    self.quorum.on_quorum(id, at);
-                } else {
-                    self.quorum.on_loss(id, at);
-                }
+        if !matches!(event, NodeEvent::Vote(..) | NodeEvent::Disconnected(..)) {
+            node.reported_at = at;
+        }
+        match event {
+            NodeEvent::Connected => node.on_connect(),
+            NodeEvent::Disconnected(reason, farewell) => {
+                self.on_disconnect(id, at, *reason, *farewell);
             }
-            "absence-reported" => {
-                if let Some((heard_by, lost)) = node.last_heard_by.take().zip(entry.lost_ago_ms) {
-                    self.steps.date_death(entry.ago(lost).max(heard_by));
+            NodeEvent::Membership(ring, members) => self.on_membership(id, at, *ring, members),
+            NodeEvent::Quorum(Some(Quorate::Yes)) => self.quorum.on_quorum(id, at),
+            NodeEvent::Quorum(_) => self.quorum.on_loss(id, at),
+            NodeEvent::Absence(absence) => {
+                match (node.last_heard_by.take(), absence.lost_ago_ms) {
+                    (Some(heard_by), Some(lost)) => {
+                        self.steps.date_death(before(at, lost).max(heard_by));
+                    }
+                    (_, None) if node.has_returned => _ = self.restarted.insert(id),
+                    (_, _) => {}
                 }
-                self.quorum.on_absence(id, entry);
+                self.quorum.on_absence(id, at, absence);
             }
-            "vote-changed" if self.source == Source::Qnetd => self.votes.on_sent(id, entry),
-            "vote-changed" => {
+            NodeEvent::Vote(vote, _) if self.source == Source::Qnetd => {
+                self.votes.on_sent(id, at, *vote);
+            }
+            NodeEvent::Vote(vote, reason) => {
                 let members = node.members.iter().copied().collect();
-                if let Some(step) = self.votes.on_cast(id, members, entry) {
+                if let Some(step) = self.votes.on_cast(id, members, at, *vote, *reason) {
                     self.add_vote(step);
                 }
             }
-            "heuristics-changed" if entry.new == Heuristics::Fail.word() => {
-                self.steps.add(at, vec![id], Fact::HeuristicsFailed);
+            NodeEvent::Heuristics(result) => {
+                node.fails_heuristics = *result == Some(Heuristics::Fail);
+                if node.fails_heuristics {
+                    self.steps.add(at, vec![id], Fact::HeuristicsFailed);
+                }
             }
-            _ => {}
         }
     }
 
@@ -236,24 +239,37 @@ impl Cluster {
         }
     }
 
-    fn on_disconnect(&mut self, id: NodeId, entry: &Entry) {
-        let at = entry.at_ms;
+    fn on_disconnect(
+        &mut self,
+        id: NodeId,
+        at: Moment,
+        reason: Option<DisconnectReason>,
+        farewell: Option<Farewell>,
+    ) {
         let node = self.nodes.entry(id).or_default();
         (node.sight, node.last_heard_by) = (Sight::Lost, None);
+        node.departure = (reason, farewell);
         self.quorum.on_lost_sight(id, at);
         self.votes.on_disconnect(id);
-        let mut reasons = DisconnectReason::ALL.into_iter();
-        match reasons.find(|reason| reason.word() == entry.reason()) {
-            _ if entry.text == CLEAN_STOP => self.steps.add(at, vec![id], Fact::NodeStopped),
-            Some(DisconnectReason::Silent) => self.steps.add_silent(at, id),
-            reason => self.steps.add(at, vec![id], Fact::Disconnected(reason)),
+        if farewell == Some(Farewell::Stop) {
+            self.steps.add(at, vec![id], Fact::NodeStopped);
+        } else if reason == Some(DisconnectReason::Silent) {
+            self.steps.add_silent(at, id);
+            let is_silent = |id, since| self.nodes.get(&id).is_some_and(|it| it.is_silent(since));
+            self.steps.doubt_vote(at, is_silent);
+        } else {
+            self.steps.add(at, vec![id], Fact::Disconnected(reason));
         }
     }
 
-    fn on_membership(&mut self, id: NodeId, entry: &Entry) {
-        let at = entry.at_ms;
-        let members: BTreeSet<NodeId> = entry.membership.iter().copied().collect();
+    fn on_membership(&mut self, id: NodeId, at: Moment, ring: Option<RingId>, members: &[NodeId]) {
+        let members: BTreeSet<NodeId> = members.iter().copied().collect();
         let node = self.nodes.entry(id).or_default();
+        // A daemon also announces its exit after corosync has died, but then the ring changes.
+        let is_same_ring = replace(&mut node.ring, ring) == ring;
+        if take(&mut node.departure).1 == Some(Farewell::Exit) && is_same_ring {
+            self.steps.explain_by_restart(id);
+        }
         let is_first = replace(&mut node.sight, Sight::Present) != Sight::Present;
         let before = replace(&mut node.members, members.clone());
         if is_first {
@@ -273,7 +289,7 @@ impl Cluster {
                 missing.push(*other_id);
             }
         }
-        let parts = self.partitions();
+        let parts = partitions(&self.nodes);
         if is_first {
             self.steps.add_left_unseen(at, missing);
         } else if parts.len() > 1 && !before.is_subset(&members) {
@@ -283,37 +299,16 @@ impl Cluster {
         }
     }
 
-    /// Returns the memberships of the connected nodes that no other one overlaps. An overlap means
-    /// that one of the reports is outdated.
-    fn partitions(&self) -> Vec<Vec<NodeId>> {
-        let present = self.nodes.values().filter(|it| it.sight == Sight::Present);
-        let mut reported: Vec<&BTreeSet<NodeId>> = present.map(|node| &node.members).collect();
-        reported.sort_by_key(|members| members.len());
-        let mut parts: Vec<Vec<NodeId>> = Vec::new();
-        for members in reported {
-            let is_new = parts.iter().flatten().all(|node| !members.contains(node));
-            if is_new && !members.is_empty() {
-                parts.push(members.iter().copied().collect());
-            }
-        }
-        parts.sort();
-        parts
-    }
-
-    fn on_arbiter_lost(&mut self, entry: &Entry) {
-        let at = entry.at_ms;
+    fn on_arbiter_lost(&mut self, at: Moment, loss: Option<ServerLoss>, detail: &str) {
         let before = replace(&mut self.arbiter, Arbiter::Lost);
-        let mut losses = ServerLoss::ALL.into_iter();
-        let loss = losses.find(|loss| loss.word() == entry.reason());
         if let (Some(ServerLoss::Overslept), Some(own)) = (loss, self.own) {
             self.quorum.on_suspended(own, self.last_event_at, at);
         }
         let fact = match loss {
             Some(ServerLoss::Shutdown) => return,
-            Some(ServerLoss::Refused) => {
-                let reason = entry.text.strip_prefix(REJECTED).unwrap_or_default();
-                Fact::Rejected(reason.trim_start_matches([':', ' ']).to_owned())
-            }
+            Some(
+                loss @ (ServerLoss::Refused | ServerLoss::Incompatible | ServerLoss::TlsFailed),
+            ) => Fact::Rejected(loss, detail.to_owned()),
             _ if before == Arbiter::Connected => Fact::ArbiterLost(loss),
             _ => Fact::ArbiterUnavailable(loss),
         };
@@ -338,17 +333,17 @@ impl Cluster {
         lost
     }
 
-    fn on_stop(&mut self, at: Moment) {
-        self.is_daemon_stopped = true;
-        if !self.is_empty() {
-            self.steps.add(at, Vec::new(), Fact::DaemonStopped);
+    fn on_stop(&mut self, at: Moment, fact: Fact) {
+        if !replace(&mut self.is_daemon_stopped, true) && !self.is_empty() {
+            self.steps.add(at, Vec::new(), fact);
         }
         for id in self.lose_nodes() {
             self.quorum.on_lost_sight(id, at);
         }
     }
 
-    fn on_start(&mut self, at: Moment) {
+    fn on_start(&mut self, at: Moment, version: &str) {
+        self.starts += usize::from(self.source == Source::Qnetd);
         if !take(&mut self.is_daemon_stopped) && !self.is_empty() {
             let fact = Fact::DaemonDied {
                 restart: None,
@@ -360,30 +355,34 @@ impl Cluster {
             self.quorum.on_crash(id, self.last_event_at);
             self.nodes.entry(id).or_default().last_heard_by = Some(self.last_event_at);
         }
-        self.steps.add(at, Vec::new(), Fact::DaemonStarted);
+        let earlier = self.version.replace(version.to_owned());
+        let update = earlier
+            .is_some_and(|it| it != version)
+            .then(|| version.to_owned());
+        self.steps.add(at, Vec::new(), Fact::DaemonStarted(update));
         self.votes = Votes::default();
         if self.source == Source::Qdevice {
             self.arbiter = Arbiter::Awaited;
         }
     }
 
-    fn on_health(&mut self, entry: &Entry) {
+    fn on_health(&mut self, at: Moment, health: &Health) {
         let seen = Seen {
             lacks_arbiter: self.arbiter != Arbiter::Connected,
             has_any_problem: self.has_visible_problem(),
         };
-        if self.alarms.update(entry, seen) {
-            let fact = Fact::Alarm(entry.summary.clone());
-            self.steps.add(entry.at_ms, Vec::new(), fact);
+        if self.alarms.update(health, seen) {
+            let fact = Fact::Alarm(health.summary.clone());
+            self.steps.add(at, Vec::new(), fact);
         }
         if self.source == Source::Qdevice && self.alarms.blames_shutdown() {
             self.steps.explain_by_shutdown(&self.absent());
         }
         if self.has_gap && self.alarms.is_clear() {
             // The gap may hide the events of the recovery.
-            for (id, node) in &mut self.nodes {
+            self.forget_quorum(at);
+            for node in self.nodes.values_mut() {
                 *node = Node::default();
-                self.quorum.forget(*id, entry.at_ms);
             }
             self.arbiter = Arbiter::Connected;
         }
@@ -418,7 +417,7 @@ impl Cluster {
 
     /// Forgets the absent nodes if no alarm is open long after the last event. The history has no
     /// event for the removal of a node, but the daemon raises an alarm about any other absence.
-    fn drop_removed_nodes(&mut self, now: Moment, out: &mut Vec<Incident>) {
+    fn drop_removed_nodes(&mut self, now: Moment, out: &mut Tally) {
         let at = self.last_event_at;
         if between(at, now) < ALARM_MS || !self.alarms.is_clear() || self.is_daemon_stopped {
             return;
@@ -430,21 +429,22 @@ impl Cluster {
         if absent.len() == self.nodes.len() {
             return self.end_monitoring(at, out);
         }
-        for id in &absent {
-            self.nodes.remove(id);
-            self.quorum.forget(*id, at);
-        }
+        self.quorum.forget(&absent, at, self.nodes.len());
+        self.nodes.retain(|id, _| !absent.contains(id));
         self.steps.add(at, absent, Fact::Removed);
         self.update_health(at);
     }
 
-    fn end_monitoring(&mut self, at: Moment, out: &mut Vec<Incident>) {
-        for id in self.nodes.keys() {
-            self.quorum.forget(*id, at);
-        }
+    fn forget_quorum(&mut self, at: Moment) {
+        let all: Vec<NodeId> = self.nodes.keys().copied().collect();
+        self.quorum.forget(&all, at, all.len());
+    }
+
+    fn end_monitoring(&mut self, at: Moment, out: &mut Tally) {
+        self.forget_quorum(at);
         self.healthy_since = Some(at);
-        out.extend(self.take_incident(End::Unmonitored));
-        *self = Self::new(self.source);
+        self.end_incident(End::Unmonitored, at, out);
+        *self = Self::new(self.source, out.window);
     }
 
     fn has_visible_problem(&self) -> bool {
@@ -465,16 +465,22 @@ impl Cluster {
         }
     }
 
-    /// Returns the incident so far, and starts the next one. `None` if nothing has failed.
-    fn take_incident(&mut self, end: End) -> Option<Incident> {
-        let steps = self.steps.take();
-        let (outages, unknown) = self.quorum.take();
-        let has_gap = take(&mut self.has_gap);
+    /// Adds the incident so far to `out`, if anything has failed, and starts the next one.
+    fn end_incident(&mut self, end: End, now: Moment, out: &mut Tally) {
+        let (steps, omitted_steps) = self.steps.take();
+        let mut periods = self.quorum.take(now, self.nodes.len());
+        let (has_gap, restarted) = (take(&mut self.has_gap), take(&mut self.restarted));
+        let downtime = periods.blackouts.downtime;
         let failures = steps.iter().filter(|step| step.fact.is_failure());
-        let starts = outages.iter().map(|outage| outage.from_ms);
-        let began_at = failures.map(|step| step.at).chain(starts).min()?;
+        let starts = periods.outages.iter().map(|outage| outage.from_ms);
+        let Some(began_at) = failures.map(|step| step.at).chain(starts).min() else {
+            return out.add(None, downtime);
+        };
+        if let (Some(last), End::Ongoing) = (periods.blackouts.list.last_mut(), end) {
+            last.until.take_if(|until| *until == now);
+        }
         let changed_at = self.healthy_since.unwrap_or(self.last_event_at);
-        Some(Incident {
+        let incident = Incident {
             source: self.source,
             cluster: self.name.clone(),
             names: self.names.clone(),
@@ -482,12 +488,25 @@ impl Cluster {
             changed_at: changed_at.max(began_at),
             end,
             steps,
-            outages,
-            unknown,
+            kept_on: self.quorum.unaffected(&periods, began_at),
+            outages: periods.outages,
+            unknown: periods.unknown,
+            blackouts: periods.blackouts.list,
+            restarted: restarted.into_iter().collect(),
+            cluster_size: self.nodes.len(),
+            repetitions: 0,
+            omitted: Omitted {
+                steps: omitted_steps,
+                ..periods.omitted
+            },
             has_gap,
-        })
+        };
+        out.add(Some(incident), downtime);
     }
 }
+
+/// Number of starts without any node, after which further ones add nothing to an account.
+const MAX_STARTS: usize = 16;
 
 /// Time for which a cluster must be healthy, so that the next failure begins a new incident.
 const HEALTHY_MS: u64 = 5_000;

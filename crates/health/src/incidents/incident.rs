@@ -1,7 +1,7 @@
 //! The facts of an incident.
 
 use crate::events::{Restart, Source};
-use libqdevice::base::{DisconnectReason, NodeId, NodeNames, ServerLoss};
+use libqdevice::base::{DisconnectReason, NodeId, NodeNames, ServerLoss, VoteReason};
 use libqdevice::report::Moment;
 use serde::Serialize;
 
@@ -22,8 +22,39 @@ pub struct Incident {
     pub outages: Vec<Period>,
     /// The times for which the daemon cannot know whether a node had quorum.
     pub unknown: Vec<Period>,
+    /// The times for which no node is known to have had quorum.
+    pub blackouts: Vec<Blackout>,
+    /// The nodes that are known to have had quorum throughout.
+    pub kept_on: Vec<NodeId>,
+    /// The nodes that have returned with a new daemon.
+    pub restarted: Vec<NodeId>,
+    pub cluster_size: usize,
+    /// How often the same failure has followed a recovery.
+    pub repetitions: usize,
+    pub omitted: Omitted,
     /// Whether the history lacks events of this time.
     pub has_gap: bool,
+}
+
+/// The numbers of elements that the lists of a very long incident lack in their middle.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Omitted {
+    pub steps: usize,
+    pub outages: usize,
+    pub unknown: usize,
+    pub blackouts: usize,
+}
+
+/// A time for which no node is known to have had quorum.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Blackout {
+    pub from: Moment,
+    /// `None` if it has not ended.
+    pub until: Option<Moment>,
+    /// Whether every node has reported that it had no quorum.
+    pub is_certain: bool,
+    /// If not, `from` is only the last event before the daemon died.
+    pub is_start_known: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -74,6 +105,8 @@ impl Step {
 pub enum Fact {
     /// The nodes have stopped their daemons. Only an arbiter knows that the stop was clean.
     NodeStopped,
+    /// The nodes have announced the end of their daemons, and have returned in the same ring.
+    NodeRestarted,
     /// The nodes have lost their connections to this arbiter. `None` for the reason of a later
     /// release.
     Disconnected(Option<DisconnectReason>),
@@ -85,9 +118,11 @@ pub enum Fact {
     ArbiterLost(Option<ServerLoss>),
     /// This node has failed to connect to the arbiter.
     ArbiterUnavailable(Option<ServerLoss>),
-    /// The arbiter has rejected this node. The text is empty or gives the reason.
-    Rejected(String),
+    /// The arbiter and this node have not accepted each other. The text is empty or has details.
+    Rejected(ServerLoss, String),
     DaemonStopped,
+    /// The history of a backup ends here, and the arbiter was later restored from it.
+    BackupEnds,
     /// This daemon has ended without a clean stop. If no node has told when, the step has the time
     /// `started_at`, at which the next process started.
     DaemonDied {
@@ -96,18 +131,29 @@ pub enum Fact {
     },
     /// The summary of an alarm that no other step explains.
     Alarm(String),
-    DaemonStarted,
+    /// This daemon has started, with this version if that is another one than before.
+    DaemonStarted(Option<String>),
     HeuristicsFailed,
     /// The nodes have got the vote for this reason, after waits of so many milliseconds.
-    Granted(String, Vec<(Wait, u64)>),
+    Granted(Ground, Vec<(Wait, u64)>),
+    /// The arbiter has sent the vote to the nodes, which have then all timed out.
+    Unanswered,
     /// The nodes were chosen for the vote, but the cluster changed before they got it.
     NotGranted(Vec<(Wait, u64)>),
     /// This node has lost the vote for this reason. Without nodes, no partition can get it.
-    Denied(String),
+    Denied(VoteReason),
     /// The arbiter waits for all nodes, because the cluster has used another one.
     AwaitsAllNodes,
     /// The nodes are still absent, but the daemon no longer expects them.
     Removed,
+}
+
+/// Reason why a partition got the vote.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Ground {
+    Rule(VoteReason),
+    /// These nodes of another partition, which is not smaller, have failed their heuristics.
+    Heuristics(Vec<NodeId>),
 }
 
 /// Reason why a vote had to wait.
@@ -129,7 +175,8 @@ impl Fact {
     pub const fn is_failure(&self) -> bool {
         !matches!(
             self,
-            Self::DaemonStarted
+            Self::DaemonStarted(_)
+                | Self::Unanswered
                 | Self::HeuristicsFailed
                 | Self::Granted(..)
                 | Self::NotGranted(_)
@@ -140,7 +187,10 @@ impl Fact {
     }
 
     const fn is_clean_stop(&self) -> bool {
-        matches!(self, Self::NodeStopped | Self::DaemonStopped)
+        matches!(
+            self,
+            Self::NodeStopped | Self::NodeRestarted | Self::DaemonStopped
+        )
     }
 
     /// Whether planned work also looks like this, as when a node with the C version reboots.
@@ -168,12 +218,75 @@ impl Incident {
 
     /// Whether the incident looks like planned work, so that one line is enough for it.
     pub fn is_routine(&self) -> bool {
-        self.failures().next().is_some()
+        // A stop during an incident that had begun without quorum is not its cause.
+        let first = self.failures().next();
+        first.is_some_and(|step| step.at == self.began_at)
             && self.failures().all(|step| step.fact.may_be_planned())
             && self.outages.iter().all(|outage| !outage.is_start_known)
+    }
+
+    /// Whether only the daemon has restarted, and the cluster has returned without a known loss.
+    pub(super) fn is_harmless_restart(&self) -> bool {
+        let is_restart =
+            |step: &Step| matches!(step.fact, Fact::DaemonStopped | Fact::DaemonDied { .. });
+        self.end == End::Healthy
+            && self.outages.is_empty()
+            && self.restarted.is_empty()
+            && self.failures().all(is_restart)
     }
 
     pub fn ended_at(&self) -> Option<Moment> {
         (self.end != End::Ongoing).then_some(self.changed_at)
     }
+
+    /// Appends a repetition of the incident.
+    pub(super) fn continue_with(&mut self, next: Self) {
+        (self.names, self.changed_at, self.end) = (next.names, next.changed_at, next.end);
+        self.steps.extend(next.steps);
+        self.outages.extend(next.outages);
+        self.unknown.extend(next.unknown);
+        self.blackouts.extend(next.blackouts);
+        self.omitted.steps += next.omitted.steps + shorten_steps(&mut self.steps);
+        self.omitted.outages += next.omitted.outages + shorten_outages(&mut self.outages);
+        self.omitted.unknown += next.omitted.unknown + shorten(&mut self.unknown, |_| 0);
+        self.omitted.blackouts += next.omitted.blackouts + shorten(&mut self.blackouts, |_| 0);
+        self.kept_on.retain(|node| next.kept_on.contains(node));
+        self.restarted.retain(|node| next.restarted.contains(node));
+        self.has_gap |= next.has_gap;
+        self.repetitions += 1;
+    }
 }
+
+/// Shortens the steps without making the incident look planned or routine.
+pub(super) fn shorten_steps(steps: &mut Vec<Step>) -> usize {
+    shorten(steps, |Step { fact, .. }| {
+        let signs = [!fact.is_clean_stop(), !fact.may_be_planned()];
+        usize::from(fact.is_failure()) * signs.into_iter().filter(|sign| *sign).count()
+    })
+}
+
+/// Shortens the outages without making the incident look routine.
+pub(super) fn shorten_outages(outages: &mut Vec<Period>) -> usize {
+    shorten(outages, |outage| usize::from(outage.is_start_known))
+}
+
+/// Removes the middle of a list that has become too long, except for each element that is more
+/// severe than all before it. Returns the number of removed elements.
+pub(super) fn shorten<T>(list: &mut Vec<T>, severity: impl Fn(&T) -> usize) -> usize {
+    let length = list.len();
+    if length < LONGEST_LIST {
+        return 0;
+    }
+    let (mut index, mut worst) = (0, 0);
+    list.retain(|element| {
+        let is_worse = severity(element) > worst;
+        worst = worst.max(severity(element));
+        index += 1;
+        is_worse || index <= KEPT_AT_ENDS || index > length - KEPT_AT_ENDS
+    });
+    length - list.len()
+}
+
+pub(super) const LONGEST_LIST: usize = 256;
+
+pub(super) const KEPT_AT_ENDS: usize = 64;

@@ -1,10 +1,11 @@
 //! The times without quorum, and the times about which the daemon knows nothing.
 
-use super::entry::{Entry, between};
-use super::incident::Period;
-use libqdevice::base::NodeId;
+use super::blackouts::{Blackouts, Knowledge, Window};
+use super::entry::{before, between};
+use super::incident::{LONGEST_LIST, Omitted, Period, shorten, shorten_outages};
+use libqdevice::base::{Absence, NodeId};
 use libqdevice::report::Moment;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::mem::take;
 
 /// Time for which a node may lack quorum when the daemon first sees it, before that is an outage.
@@ -17,14 +18,26 @@ const TRANSIT_MS: u64 = 1_000;
 
 #[derive(Debug, Default)]
 pub(super) struct Quorum {
+    window: Window,
     nodes: BTreeMap<NodeId, Node>,
-    outages: Vec<Period>,
-    unknown: Vec<Period>,
+    past: Periods,
+}
+
+/// The periods of an incident that no later event can change.
+#[derive(Debug, Default)]
+pub(super) struct Periods {
+    pub(super) outages: Vec<Period>,
+    pub(super) unknown: Vec<Period>,
+    pub(super) blackouts: Blackouts,
+    pub(super) omitted: Omitted,
+    /// The nodes that have any period, including omitted ones.
+    affected: BTreeSet<NodeId>,
 }
 
 /// The periods of a node that later events can still change.
 #[derive(Debug, Default)]
 struct Node {
+    first_seen: Moment,
     open: Option<Period>,
     /// The outage during which the daemon lost sight of the node.
     cut_short: Option<Period>,
@@ -49,14 +62,33 @@ const fn is_start(outage: &Period, until: Moment) -> bool {
     !outage.is_start_known && between(outage.from_ms, until) < START_MS
 }
 
+/// Whether an outage is more than part of a node's start.
+fn is_worth_telling(outage: &Period) -> bool {
+    !outage.is_end_known || outage.until_ms.is_none_or(|end| !is_start(outage, end))
+}
+
+fn node_of(nodes: &mut BTreeMap<NodeId, Node>, id: NodeId, first_seen: Moment) -> &mut Node {
+    nodes.entry(id).or_insert(Node {
+        first_seen,
+        ..Node::default()
+    })
+}
+
 impl Quorum {
+    pub(super) fn new(window: Window) -> Self {
+        Self {
+            window,
+            ..Self::default()
+        }
+    }
+
     pub(super) fn has_outage(&self) -> bool {
         self.nodes.values().any(|node| node.open.is_some())
     }
 
     /// Handles the first report of a node. It has no quorum until it says otherwise.
     pub(super) fn on_sight(&mut self, id: NodeId, at: Moment) {
-        let node = self.nodes.entry(id).or_default();
+        let node = node_of(&mut self.nodes, id, at);
         if let Some(unknown) = &mut node.unknown {
             unknown.until_ms.get_or_insert(at);
         }
@@ -64,18 +96,18 @@ impl Quorum {
     }
 
     pub(super) fn on_loss(&mut self, id: NodeId, at: Moment) {
-        let node = self.nodes.entry(id).or_default();
+        let node = node_of(&mut self.nodes, id, at);
         node.open.get_or_insert(open(id, at, true));
     }
 
     pub(super) fn on_quorum(&mut self, id: NodeId, at: Moment) {
-        let node = self.nodes.entry(id).or_default();
+        let node = node_of(&mut self.nodes, id, at);
         if let Some(outage) = node.open.take() {
             if !is_start(&outage, at) {
                 node.regained_at = at;
             }
             let until_ms = Some(at);
-            self.outages.push(Period { until_ms, ..outage });
+            self.past.outages.push(Period { until_ms, ..outage });
         }
     }
 
@@ -90,71 +122,142 @@ impl Quorum {
     }
 
     fn lose_sight(&mut self, unknown: Period) {
-        let node = self.nodes.entry(unknown.node).or_default();
+        let node = node_of(&mut self.nodes, unknown.node, unknown.from_ms);
         // After a crash, the outage may have lasted much longer than until the last event.
         let counts =
             |outage: &Period| !unknown.is_start_known || !is_start(outage, unknown.from_ms);
         if let Some(outage) = node.open.take().filter(counts) {
-            self.outages.extend(node.cut_short.replace(Period {
+            self.past.outages.extend(node.cut_short.replace(Period {
                 until_ms: Some(unknown.from_ms),
                 is_end_known: false,
                 ..outage
             }));
         }
         if node.unknown.is_none_or(|last| last.until_ms.is_some()) {
-            self.unknown.extend(node.unknown.replace(unknown));
+            self.past.unknown.extend(node.unknown.replace(unknown));
         }
     }
 
     /// Records that the daemon of this node was suspended at some time after its last event.
     pub(super) fn on_suspended(&mut self, id: NodeId, last_event_at: Moment, at: Moment) {
-        self.unknown.push(Period {
+        self.past.unknown.push(Period {
             until_ms: Some(at),
             ..open(id, last_event_at, false)
         });
     }
 
+    /// Records that the events of this time are missing.
+    pub(super) fn on_gap(&mut self, since: Moment, at: Moment) {
+        for id in self.nodes.keys() {
+            self.past.unknown.push(Period {
+                until_ms: Some(at),
+                ..open(*id, since, true)
+            });
+        }
+    }
+
     /// Handles the statement of a node about its time without a connection.
-    pub(super) fn on_absence(&mut self, id: NodeId, entry: &Entry) {
-        let node = self.nodes.entry(id).or_default();
-        if entry
+    pub(super) fn on_absence(&mut self, id: NodeId, at: Moment, absence: &Absence) {
+        let node = node_of(&mut self.nodes, id, at);
+        if absence
             .lost_ago_ms
-            .is_some_and(|lost| lost <= entry.known_ago_ms)
+            .is_some_and(|lost| lost <= absence.known_ago_ms)
         {
             node.unknown = None;
         } else if let Some(unknown) = &mut node.unknown {
-            unknown.until_ms = Some(entry.ago(entry.known_ago_ms).max(unknown.from_ms));
+            unknown.until_ms = Some(before(at, absence.known_ago_ms).max(unknown.from_ms));
         }
-        for stated in &entry.without_quorum {
+        for stated in &absence.without_quorum {
             // An earlier start is that of the node's daemon, or the arbiter has seen it.
-            let is_start_known = stated.began_ago_ms < entry.known_ago_ms;
+            let is_start_known = stated.began_ago_ms < absence.known_ago_ms;
             let outage = Period {
-                until_ms: stated.ended_ago_ms.map(|millis| entry.ago(millis)),
-                ..open(id, entry.ago(stated.began_ago_ms), is_start_known)
+                until_ms: stated.ended_ago_ms.map(|millis| before(at, millis)),
+                ..open(id, before(at, stated.began_ago_ms), is_start_known)
             };
-            self.outages.extend(node.add_stated(outage));
+            self.past.outages.extend(node.add_stated(outage));
         }
     }
 
-    /// Ends the open periods of a node that is no longer expected.
-    pub(super) fn forget(&mut self, id: NodeId, at: Moment) {
-        self.on_lost_sight(id, at);
-        if let Some(node) = self.nodes.remove(&id) {
-            self.outages.extend(node.cut_short);
+    /// Ends the open periods of nodes that are no longer expected.
+    pub(super) fn forget(&mut self, ids: &[NodeId], at: Moment, cluster_size: usize) {
+        self.settle(at, cluster_size);
+        for id in ids {
+            self.on_lost_sight(*id, at);
+            if let Some(node) = self.nodes.remove(id) {
+                self.past.outages.extend(node.cut_short);
+            }
         }
     }
 
-    /// Returns the outages and the unknown times of an incident, and starts the next one.
-    pub(super) fn take(&mut self) -> (Vec<Period>, Vec<Period>) {
-        let (mut outages, mut unknown) = (take(&mut self.outages), take(&mut self.unknown));
+    /// Limits the memory of a long incident, without any effect on its downtime.
+    pub(super) fn shorten(&mut self, cluster_size: usize) {
+        if self.past.outages.len().max(self.past.unknown.len()) < LONGEST_LIST {
+            return;
+        }
+        let periods = self.past.outages.iter().chain(&self.past.unknown);
+        let end = periods.filter_map(|period| period.until_ms).max();
+        self.settle(end.unwrap_or_default(), cluster_size);
+        let past = &mut self.past;
+        past.note_affected();
+        past.omitted.outages += shorten_outages(&mut past.outages);
+        past.omitted.unknown += shorten(&mut past.unknown, |_| 0);
+        past.omitted.blackouts += shorten(&mut past.blackouts.list, |_| 0);
+    }
+
+    /// Finds the blackouts up to this time.
+    fn settle(&mut self, end: Moment, cluster_size: usize) {
+        self.past.outages.retain(is_worth_telling);
+        let mut knowledge = Knowledge {
+            outages: self.past.outages.clone(),
+            unknown: self.past.unknown.clone(),
+            first_seen: Vec::new(),
+            cluster_size,
+        };
+        for (id, node) in &self.nodes {
+            knowledge
+                .outages
+                .extend(node.cut_short.iter().chain(&node.open));
+            knowledge.unknown.extend(node.unknown);
+            knowledge.first_seen.push((*id, node.first_seen));
+        }
+        if !knowledge.outages.is_empty() || !knowledge.unknown.is_empty() {
+            self.past.blackouts.settle(&knowledge, end, self.window);
+        }
+    }
+
+    /// Returns the periods of an incident up to `now`, and starts the next one.
+    pub(super) fn take(&mut self, now: Moment, cluster_size: usize) -> Periods {
+        self.settle(now, cluster_size);
+        let mut past = take(&mut self.past);
         for node in self.nodes.values_mut() {
-            outages.extend(node.cut_short.take().into_iter().chain(node.open.take()));
-            unknown.extend(node.unknown.take());
+            let outages = node.cut_short.take().into_iter().chain(node.open.take());
+            past.outages.extend(outages);
+            past.unknown.extend(node.unknown.take());
         }
-        outages.retain(|it| !it.is_end_known || it.until_ms.is_none_or(|end| !is_start(it, end)));
-        outages.sort_by_key(|period| (period.from_ms, period.node));
-        unknown.sort_by_key(|period| (period.from_ms, period.node));
-        (outages, unknown)
+        past.note_affected();
+        past.outages
+            .sort_by_key(|period| (period.from_ms, period.node));
+        past.unknown
+            .sort_by_key(|period| (period.from_ms, period.node));
+        past
+    }
+
+    /// Returns the nodes that are known to have had quorum throughout an incident.
+    pub(super) fn unaffected(&self, periods: &Periods, began_at: Moment) -> Vec<NodeId> {
+        let is_unaffected =
+            |id, node: &Node| node.first_seen <= began_at && !periods.affected.contains(id);
+        let nodes = self
+            .nodes
+            .iter()
+            .filter(|(id, node)| is_unaffected(*id, node));
+        nodes.map(|(id, _)| *id).collect()
+    }
+}
+
+impl Periods {
+    fn note_affected(&mut self) {
+        let periods = self.outages.iter().chain(&self.unknown);
+        self.affected.extend(periods.map(|period| period.node));
     }
 }
 

@@ -1,7 +1,7 @@
 //! The winners of the vote, and the reasons why it had to wait.
 
-use super::entry::{Entry, between};
-use super::incident::{Fact, Step, Wait};
+use super::entry::between;
+use super::incident::{Fact, Ground, Step, Wait};
 use libqdevice::base::{NodeId, Vote, VoteReason};
 use libqdevice::report::Moment;
 use std::collections::{BTreeMap, BTreeSet};
@@ -22,7 +22,7 @@ pub(super) struct Votes {
 struct Choice {
     at: Moment,
     nodes: Vec<NodeId>,
-    reason: String,
+    ground: Ground,
     /// The waits before the choice.
     waits: Vec<(Wait, u64)>,
     /// The reason for the wait after it.
@@ -33,11 +33,11 @@ struct Choice {
 
 impl Votes {
     /// Handles a vote that the arbiter has sent.
-    pub(super) fn on_sent(&mut self, node: NodeId, entry: &Entry) {
-        self.record(node, entry);
+    pub(super) fn on_sent(&mut self, node: NodeId, at: Moment, vote: Option<Vote>) {
+        self.record(node, at, vote);
         if let Some(choice) = &mut self.choice {
             if choice.nodes.contains(&node) && self.holders.contains(&node) {
-                choice.granted_at.get_or_insert(entry.at_ms);
+                choice.granted_at.get_or_insert(at);
             }
         }
     }
@@ -47,16 +47,17 @@ impl Votes {
         &mut self,
         node: NodeId,
         members: Vec<NodeId>,
-        entry: &Entry,
+        at: Moment,
+        vote: Option<Vote>,
+        reason: VoteReason,
     ) -> Option<Step> {
         let since = self.waiting.get(&node).copied();
-        self.record(node, entry);
-        let (at, reason) = (entry.at_ms, entry.reason().to_owned());
-        if entry.new == Vote::Ack.word() {
+        self.record(node, at, vote);
+        if vote == Some(Vote::Ack) {
             let waits = Vec::from_iter(since.and_then(|since| waited(Wait::Decision, since, at)));
-            self.grant(at, members, reason, waits)
-        } else if entry.new == Vote::Nack.word() {
-            let is_news = !self.winners.is_empty() || reason == VoteReason::ServerDecision.word();
+            self.grant(at, members, Ground::Rule(reason), waits)
+        } else if vote == Some(Vote::Nack) {
+            let is_news = !self.winners.is_empty() || reason == VoteReason::ServerDecision;
             self.winners.clear();
             let (nodes, fact) = (vec![node], Fact::Denied(reason));
             is_news.then_some(Step::new(at, nodes, fact))
@@ -65,12 +66,12 @@ impl Votes {
         }
     }
 
-    fn record(&mut self, node: NodeId, entry: &Entry) {
+    fn record(&mut self, node: NodeId, at: Moment, vote: Option<Vote>) {
         self.on_disconnect(node);
-        if entry.new == Vote::Ack.word() {
+        if vote == Some(Vote::Ack) {
             self.holders.insert(node);
-        } else if entry.new != Vote::Nack.word() {
-            self.waiting.insert(node, entry.at_ms);
+        } else if vote != Some(Vote::Nack) {
+            self.waiting.insert(node, at);
         }
     }
 
@@ -80,14 +81,16 @@ impl Votes {
     }
 
     /// Handles a new choice of the arbiter. Returns the steps that end with it.
-    pub(super) fn on_choice(&mut self, entry: &Entry) -> Vec<Step> {
-        let at = entry.at_ms;
+    pub(super) fn on_choice(
+        &mut self,
+        at: Moment,
+        nodes: Vec<NodeId>,
+        ground: Ground,
+    ) -> Vec<Step> {
         let mut steps = Vec::from_iter(self.abandon(at));
-        let (nodes, reason) = (entry.nodes.clone(), entry.reason().to_owned());
-        if nodes.is_empty() {
+        if let (Ground::Rule(reason), true) = (&ground, nodes.is_empty()) {
             self.winners.clear();
-            let fact = Fact::Denied(reason);
-            steps.push(Step::new(at, nodes, fact));
+            steps.push(Step::new(at, nodes, Fact::Denied(*reason)));
             return steps;
         }
         let since = nodes.iter().filter_map(|node| self.waiting.get(node)).min();
@@ -95,7 +98,7 @@ impl Votes {
             at,
             waits: Vec::from_iter(since.and_then(|since| waited(Wait::Reports, *since, at))),
             nodes,
-            reason,
+            ground,
             wait: Wait::Withdrawal,
             granted_at: None,
         });
@@ -119,7 +122,7 @@ impl Votes {
         })?;
         let (at, mut waits) = (choice.granted_at.unwrap_or(choice.at), choice.waits);
         waits.extend(waited(choice.wait, choice.at, at));
-        self.grant(at, choice.nodes, choice.reason, waits)
+        self.grant(at, choice.nodes, choice.ground, waits)
     }
 
     /// Ends the wait of the chosen partition without the vote.
@@ -139,12 +142,12 @@ impl Votes {
         &mut self,
         at: Moment,
         nodes: Vec<NodeId>,
-        reason: String,
+        ground: Ground,
         waits: Vec<(Wait, u64)>,
     ) -> Option<Step> {
         let is_news = self.winners != nodes || !waits.is_empty();
         self.winners.clone_from(&nodes);
-        let fact = Fact::Granted(reason, waits);
+        let fact = Fact::Granted(ground, waits);
         is_news.then_some(Step::new(at, nodes, fact))
     }
 }

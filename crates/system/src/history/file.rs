@@ -1,19 +1,20 @@
 //! Appends to the history file, and keeps it within its limit.
 
-use super::line::{self, HEADER, Head};
+use super::line::{self, HEADER};
 use super::stamp::Stamp;
 use super::trim;
 use crate::{disk_work, durable, stored_file};
 use qdevice_health::events::{Event, Source};
 use rustix::fs::{FlockOperation, Mode, OFlags, flock, open, statvfs};
 use rustix::process::geteuid;
+use serde::{Deserialize, Serialize};
 use std::fs::{self, File};
-use std::io::{self, BufReader, Write as _};
+use std::io::{self, BufWriter, Write as _};
 use std::os::unix::fs::{FileExt as _, MetadataExt as _, fchown};
 use std::path::{Path, PathBuf};
 
 /// The history file of a daemon. It need not exist.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct HistoryFile {
     pub(super) path: PathBuf,
     pub(super) source: Source,
@@ -39,11 +40,6 @@ impl HistoryFile {
 
     pub fn path(&self) -> &Path {
         &self.path
-    }
-
-    /// Passes each line to `visit`, oldest first. A run of damaged lines appears as one gap.
-    pub fn read(&self, visit: impl FnMut(&Head<'_>, &[u8])) -> io::Result<()> {
-        line::read(BufReader::new(File::open(&self.path)?), visit)
     }
 
     /// Adds an event on behalf of the daemon, whether or not it runs.
@@ -92,7 +88,7 @@ impl HistoryFile {
 
     /// Fails unless `bytes` can be written without taking the space that the daemon's other files
     /// need, on which votes depend.
-    fn ensure_free(&self, bytes: u64) -> io::Result<()> {
+    pub(super) fn ensure_free(&self, bytes: u64) -> io::Result<()> {
         let space = statvfs(self.directory()?)?;
         let size = space.f_blocks.saturating_mul(space.f_frsize);
         let free = space.f_bavail.saturating_mul(space.f_frsize);
@@ -118,18 +114,36 @@ impl HistoryFile {
     pub(super) fn trim(&self) -> io::Result<()> {
         let file = self.lock()?;
         let size = usize::try_from(self.limit / 2).map_err(io::Error::other)?;
+        self.replace(|out| trim::copy_newest(&file, out, size))
+    }
+
+    /// Replaces the file, which the caller must have locked.
+    pub(super) fn replace(
+        &self,
+        write: impl FnOnce(&mut BufWriter<File>) -> io::Result<()>,
+    ) -> io::Result<()> {
         stored_file::replace(&self.path, MODE, |out| {
-            trim::copy_newest(&file, out, size)?;
+            self.give_to_daemon(out.get_ref())?;
+            write(out)?;
             out.flush()?;
             out.get_ref().sync_all()
         })?;
         durable::sync_name(&self.path)
     }
 
+    /// Deletes the copy that a process has left if it was killed during a trim. It would take the
+    /// space that the next trim needs.
+    pub(super) fn remove_unfinished_copy(&self) {
+        let _ = fs::remove_file(stored_file::with_suffix(&self.path, ".new"));
+    }
+
     /// Opens the file, and locks it against other writers. Renames a file of a later release.
-    fn lock(&self) -> io::Result<File> {
+    pub(super) fn lock(&self) -> io::Result<File> {
         loop {
-            let file = self.open()?;
+            let file = self.open(OFlags::RDWR | OFlags::APPEND | OFlags::CREATE)?;
+            if file.metadata()?.len() == 0 {
+                self.give_to_daemon(&file)?;
+            }
             flock(&file, FlockOperation::LockExclusive)?;
             if file.metadata()?.nlink() == 0 {
                 // The daemon has trimmed the file in the meantime.
@@ -144,25 +158,28 @@ impl HistoryFile {
         }
     }
 
-    /// Opens or creates the file. The daemon's user owns the directory, and must not be able to
-    /// make root write to another file.
-    fn open(&self) -> io::Result<File> {
-        let flags = OFlags::RDWR
-            | OFlags::APPEND
-            | OFlags::CREATE
-            | OFlags::NOFOLLOW
-            | OFlags::NONBLOCK
-            | OFlags::CLOEXEC;
+    pub(super) fn open_to_read(&self) -> io::Result<File> {
+        self.open(OFlags::RDONLY)
+    }
+
+    /// Opens the file. The daemon's user owns the directory, and must not be able to make root use
+    /// another file.
+    fn open(&self, access: OFlags) -> io::Result<File> {
+        let flags = access | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
         let file = File::from(open(&self.path, flags, Mode::from_raw_mode(MODE))?);
         let found = file.metadata()?;
         if !found.is_file() || found.nlink() > 1 {
             return Err(io::Error::other("it is not a regular file with one name"));
         }
-        if found.len() == 0 && geteuid().is_root() {
-            let dir = fs::metadata(self.directory()?)?;
-            fchown(&file, Some(dir.uid()), Some(dir.gid()))?;
-        }
         Ok(file)
+    }
+
+    fn give_to_daemon(&self, file: &File) -> io::Result<()> {
+        if geteuid().is_root() {
+            let dir = fs::metadata(self.directory()?)?;
+            fchown(file, Some(dir.uid()), Some(dir.gid()))?;
+        }
+        Ok(())
     }
 }
 

@@ -4,13 +4,13 @@
 //! release show the events of any other.
 
 use super::stamp::Stamp;
-use libqdevice::base::{Protection, check_version, text_version};
+use libqdevice::base::{NodeId, NodeName, Protection, check_version, text_version};
 use libqdevice::report::Moment;
-use qdevice_health::events::{Event, MISSED};
+use qdevice_health::events::{Event, EventKind, MISSED};
 use serde::{Deserialize, Serialize, Serializer};
 use std::borrow::Cow;
 use std::fs::File;
-use std::io::{self, BufRead, Read as _};
+use std::io::{self, BufRead, BufReader, Read as _, Seek as _};
 use std::os::unix::fs::FileExt as _;
 
 pub(super) const HEADER: &[u8] = b"version 1\n";
@@ -20,16 +20,16 @@ pub(super) const REJECTED: &str = "client-rejected";
 pub(super) const DAMAGED: &str =
     "Events may be missing here, because this part of the file is damaged";
 
-/// The fields by which lines are selected.
+/// The fields by which lines are kept or deleted.
 #[derive(Debug, Deserialize)]
-pub struct Head<'a> {
-    pub at_ms: Moment,
-    pub event: &'a str,
+pub(super) struct Head<'a> {
+    pub(super) at_ms: Moment,
+    pub(super) event: &'a str,
     /// Name of the cluster, escaped as in the log.
     #[serde(borrow)]
-    pub cluster: Option<Cow<'a, str>>,
+    pub(super) cluster: Option<Cow<'a, str>>,
     /// Only in `node-connected`, and in the gap that replaces deleted events.
-    pub protection: Option<Protection>,
+    pub(super) protection: Option<Protection>,
 }
 
 /// Appends the line of an event to `out`.
@@ -39,6 +39,8 @@ pub(super) fn write_event(out: &mut Vec<u8>, stamp: Stamp, event: &Event) -> io:
         at_ms: Moment,
         #[serde(flatten)]
         event: &'a Event,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        member_names: Option<Vec<(NodeId, &'a NodeName)>>,
         #[serde(serialize_with = "serialize_sentence")]
         sentence: &'a Event,
         #[serde(skip_serializing_if = "Option::is_none")]
@@ -48,6 +50,7 @@ pub(super) fn write_event(out: &mut Vec<u8>, stamp: Stamp, event: &Event) -> io:
     let line = Line {
         at_ms: stamp.at_ms,
         event,
+        member_names: member_names(event),
         sentence: event,
         boot: stamp.boot,
         uptime_ms: stamp.uptime_ms,
@@ -55,6 +58,14 @@ pub(super) fn write_event(out: &mut Vec<u8>, stamp: Stamp, event: &Event) -> io:
     serde_json::to_writer(&mut *out, &line)?;
     out.push(b'\n');
     Ok(())
+}
+
+fn member_names(event: &Event) -> Option<Vec<(NodeId, &NodeName)>> {
+    let EventKind::MembershipReported { membership, .. } = &event.kind else {
+        return None;
+    };
+    let with_name = |id: &NodeId| Some((*id, event.names.unique(*id)?));
+    Some(membership.iter().filter_map(with_name).collect())
 }
 
 fn serialize_sentence<S: Serializer>(event: &Event, serializer: S) -> Result<S::Ok, S::Error> {
@@ -73,13 +84,6 @@ pub(super) fn gap(at_ms: Moment, cluster: Option<&str>, sentence: &str) -> serde
         "cluster": cluster,
         "sentence": sentence,
     })
-}
-
-/// Whether a line is of an event with this name, which follows its time. Does not parse the line.
-pub(super) fn is_event(line: &[u8], name: &str) -> bool {
-    let rest = memchr::memchr(b',', line).map_or(line, |comma| &line[comma..]);
-    let value = rest.strip_prefix(b",\"event\":\"");
-    value.is_some_and(|value| value.starts_with(name.as_bytes()))
 }
 
 /// Returns a line with its `stored` time replaced.
@@ -103,51 +107,74 @@ fn check_header(start: &[u8]) -> io::Result<()> {
     checked.map_err(|fault| io::Error::new(io::ErrorKind::Unsupported, fault))
 }
 
-/// Passes each line to `visit`, oldest first. A run of damaged lines appears as one gap.
-pub(super) fn read(
-    mut source: impl BufRead,
-    mut visit: impl FnMut(&Head<'_>, &[u8]),
-) -> io::Result<()> {
+/// Passes the text of each line of a file to `visit`, oldest first.
+pub(super) fn each(file: &File, visit: impl FnMut(&[u8])) -> io::Result<()> {
+    split(from_start(file)?, visit)
+}
+
+fn from_start(mut file: &File) -> io::Result<BufReader<&File>> {
+    file.rewind()?;
+    Ok(BufReader::with_capacity(1 << 16, file))
+}
+
+/// A line that is too long appears as several.
+fn split(mut source: impl BufRead, mut visit: impl FnMut(&[u8])) -> io::Result<()> {
     let start = source.fill_buf()?;
     check_header(start)?;
     if text_version(start).is_some() {
         source.skip_until(b'\n')?;
     }
     let mut line = Vec::new();
-    let mut last_at = Moment::default();
-    let mut is_damaged = false;
-    loop {
+    while source
+        .by_ref()
+        .take(MAX_LINE)
+        .read_until(b'\n', &mut line)?
+        > 0
+    {
+        visit(line.trim_ascii_end());
         line.clear();
-        if source
-            .by_ref()
-            .take(MAX_LINE)
-            .read_until(b'\n', &mut line)?
-            == 0
-        {
-            break;
-        }
-        let Ok(head) = serde_json::from_slice::<Head<'_>>(&line) else {
-            is_damaged = true;
-            continue;
-        };
-        if is_damaged {
-            visit_damage(head.at_ms, &mut visit)?;
-            is_damaged = false;
-        }
-        last_at = head.at_ms;
-        visit(&head, line.trim_ascii_end());
-    }
-    if is_damaged {
-        visit_damage(last_at, &mut visit)?;
     }
     Ok(())
 }
 
-fn visit_damage(at_ms: Moment, visit: &mut impl FnMut(&Head<'_>, &[u8])) -> io::Result<()> {
-    let line = gap_line(at_ms, None, DAMAGED);
-    visit(&serde_json::from_str(&line)?, line.trim_end().as_bytes());
+pub(super) fn read_file(file: &File, visit: impl FnMut(&Head<'_>, &[u8])) -> io::Result<()> {
+    read(from_start(file)?, visit)
+}
+
+/// Passes each line to `visit` as it is stored, in order to copy it. A run of damaged lines appears
+/// as one gap.
+pub(super) fn read(
+    source: impl BufRead,
+    mut visit: impl FnMut(&Head<'_>, &[u8]),
+) -> io::Result<()> {
+    let mut last_at = Moment::default();
+    let mut is_damaged = false;
+    split(source, |line| {
+        let Ok(head) = serde_json::from_slice::<Head<'_>>(line) else {
+            is_damaged = true;
+            return;
+        };
+        if std::mem::take(&mut is_damaged) {
+            visit_damage(head.at_ms, &mut visit);
+        }
+        last_at = head.at_ms;
+        visit(&head, line);
+    })?;
+    if is_damaged {
+        visit_damage(last_at, &mut visit);
+    }
     Ok(())
+}
+
+fn visit_damage(at_ms: Moment, visit: &mut impl FnMut(&Head<'_>, &[u8])) {
+    let head = Head {
+        at_ms,
+        event: MISSED,
+        cluster: None,
+        protection: None,
+    };
+    visit(&head, gap(at_ms, None, DAMAGED).to_string().as_bytes());
 }
 
 /// Length in bytes beyond which a line counts as damaged.
-pub(super) const MAX_LINE: u64 = 1 << 20;
+const MAX_LINE: u64 = 1 << 20;

@@ -3,24 +3,23 @@
 //! ```text
 //! recorder   queues the daemon's events, and writes them in a thread
 //! file       appends to the file, for the daemon and for the certificate programs
-//! search     finds the latest incidents and events
+//! reader     reads the events for all commands
+//! backup     copies the file into a backup, and restores it
 //! trim       deletes old events when the file has reached its limit
-//! backward   reads lines from the end of the file
 //! line       the format, and how to read it
 //! stamp      the time of a line, and its correction after the clock has been set
 //! ```
 
-mod backward;
+mod backup;
 mod file;
 mod line;
+mod reader;
 mod recorder;
-mod search;
 mod stamp;
 #[cfg(test)]
 mod tests;
 mod trim;
 
 pub use file::HistoryFile;
-pub use line::{Head, gap_line};
+pub use line::gap_line;
 pub use recorder::{Recorder, describe_gap};
-pub use search::{Excerpt, Query};

@@ -190,6 +190,7 @@ impl Shared {
         events: &[(Stamp, Event)],
         after: Option<&HistoryGap>,
     ) -> io::Result<()> {
+        self.file.remove_unfinished_copy();
         self.file.check_space()?;
         if !disk_work::is_stopping() {
             self.trim()?;
@@ -233,7 +234,9 @@ impl Shared {
 /// Returns the line that marks a gap. It has the time of the gap's end, so that `--since` does not
 /// hide it.
 fn gap_line(gap: &HistoryGap) -> String {
-    line::gap_line(Moment(clock::wall_millis()), None, &describe_gap(gap))
+    let mut line = line::gap(Moment(clock::wall_millis()), None, &describe_gap(gap));
+    line["since_ms"] = gap.since_ms.0.into();
+    format!("{line}\n")
 }
 
 /// Says which events are missing, and why.

@@ -1,11 +1,11 @@
-use super::line::read;
+use super::line::{Head, read};
 use super::recorder::MAX_QUEUED;
 use super::stamp::Stamp;
 use super::*;
 use libqdevice::base::{NodeId, Protection, RingId};
 use libqdevice::report::Moment;
 use qdevice_health::events::{Event, EventKind, MISSED, Source};
-use qdevice_health::incidents::Item;
+use qdevice_health::incidents::{Item, Query};
 use rustix::fs::{FlockOperation, flock};
 use serde_json::Value;
 use std::fs::{self, File};
@@ -43,6 +43,14 @@ fn lines(file: &HistoryFile) -> Vec<Value> {
     let mut lines = Vec::new();
     let parse = |_: &Head<'_>, line: &[u8]| lines.push(serde_json::from_slice(line).unwrap());
     read(&text[..], parse).unwrap();
+    lines
+}
+
+/// Returns the lines as the commands get them.
+fn shown(file: &HistoryFile, cluster: Option<&str>, now: Stamp) -> Vec<Value> {
+    let mut lines = Vec::new();
+    let keep = |_, line: &str| lines.push(line.parse().unwrap());
+    file.read_at(cluster, now, keep).unwrap();
     lines
 }
 
@@ -111,9 +119,7 @@ fn damage_costs_only_the_damaged_lines() {
         file.add(&EventKind::DaemonStopped.into()).unwrap();
         let expected = ["cluster-gone", MISSED, "daemon-stopped"];
         assert_eq!(names(&lines(&file)), expected);
-        let found = file.search(Query::default()).unwrap().events;
-        let found: Vec<Value> = found.iter().map(|line| line.parse().unwrap()).collect();
-        assert_eq!(names(&found), expected);
+        assert_eq!(names(&shown(&file, None, stamp(1))), expected);
     }
 }
 
@@ -269,91 +275,19 @@ fn write_outages<'a>(file: &HistoryFile, clusters: impl IntoIterator<Item = &'a 
 }
 
 #[test]
-fn limited_search_agrees_with_a_full_one() {
+fn one_cluster_has_the_same_accounts_as_all() {
     let dir = TempDir::new().unwrap();
     let file = file_in(&dir, 1 << 30);
-    let names: Vec<String> = (0..40).map(|number| format!("K\"{number}")).collect();
-    let rare = (0..200).map(|number| names[number % 40].as_str());
-    let now = write_outages(&file, rare.flat_map(|name| ["loud", name, "loud"]));
-    for cluster in [None, Some("loud"), Some("K\"7")] {
-        let all = Query {
+    write_outages(&file, ["loud", "K\"7", "loud", "K", "K\"7"]);
+    let items = |cluster| {
+        let query = Query {
             cluster,
             ..Query::default()
         };
-        let all_items = file.search_at(all, now).unwrap().items;
-        assert!(all_items.len() >= 5);
-        for (since, until) in [(0, 600), (300, 600), (0, 200), (590, 600), (100, 101)] {
-            let (since, until) = (Moment(since * 60_000 + 1), Moment(until * 60_000));
-            let overlaps = |it: &&Item| it.changed_at() >= since && it.began_at() <= until;
-            let within: Vec<Item> = all_items.iter().filter(overlaps).cloned().collect();
-            for limit in [None, Some(1), Some(3), Some(50)] {
-                let (since, until) = (Some(since), Some(until));
-                let query = Query {
-                    cluster,
-                    since,
-                    until,
-                    limit,
-                };
-                let found = file.search_at(query, now).unwrap();
-                let skipped = within.len().saturating_sub(limit.unwrap_or(usize::MAX));
-                assert_eq!(found.items, within[skipped..], "{query:?}");
-                assert!(found.has_older || skipped == 0, "{query:?}");
-            }
-        }
-    }
-}
-
-#[test]
-fn since_shows_older_incident_without_an_end() {
-    for repeats in [1, 500] {
-        let dir = TempDir::new().unwrap();
-        let file = file_in(&dir, 1 << 30);
-        let quorum = "inquorate";
-        let loss = Event {
-            node: Some(NodeId(1)),
-            ..of("down", EventKind::QuorumReported { quorum })
-        };
-        let mut text = Vec::new();
-        for millis in 0..repeats {
-            line::write_event(&mut text, stamp(millis), &loss).unwrap();
-        }
-        file.append(&text).unwrap();
-        let now = write_outages(&file, vec!["loud"; 100]);
-        for cluster in [None, Some("down")] {
-            let query = Query {
-                cluster,
-                since: Some(now.at_ms),
-                ..Query::default()
-            };
-            let items = file.search_at(query, now).unwrap().items;
-            let starts: Vec<Moment> = items.iter().map(Item::began_at).collect();
-            assert_eq!(starts, [Moment(0)], "{repeats} {query:?}");
-        }
-    }
-}
-
-#[test]
-fn latest_incidents_need_only_the_end() {
-    let dir = TempDir::new().unwrap();
-    let file = file_in(&dir, 1 << 30);
-    let now = write_outages(&file, vec!["K"; 5_000]);
-    let read_by_thread = || {
-        let counters = fs::read_to_string("/proc/thread-self/io").unwrap();
-        counters
-            .split_whitespace()
-            .nth(1)
-            .unwrap()
-            .parse::<u64>()
-            .unwrap()
+        file.select(query, |_, _| {}).unwrap().items
     };
-    let query = Query {
-        cluster: Some("K"),
-        limit: Some(10),
-        ..Query::default()
-    };
-    let before = read_by_thread();
-    assert_eq!(file.search_at(query, now).unwrap().items.len(), 10);
-    assert!(read_by_thread() - before < fs::metadata(file.path()).unwrap().len() / 10);
+    let all: Vec<Item> = items(None);
+    assert_eq!(items(Some("K\"7")), [all[1].clone(), all[4].clone()]);
 }
 
 #[test]
@@ -365,14 +299,12 @@ fn events_follow_corrected_clock() {
         at_ms: Moment(behind.at_ms.0 + 3_000_000),
         ..behind
     };
-    let query = Query {
-        since: Some(Moment(3_000_000)),
-        ..Query::default()
-    };
     let check = |now| {
-        let found = file.search_at(query, now).unwrap();
-        assert_eq!(found.items[0].began_at(), Moment(3_060_000));
-        assert!(found.events[0].starts_with(r#"{"at_ms":3060000,"#));
+        let lines = shown(&file, Some("K"), now);
+        assert_eq!(lines[0]["at_ms"], 3_060_000);
+        let notice = lines[3]["sentence"].as_str().unwrap();
+        assert!(notice.contains("are shown 50 min later"), "{notice}");
+        lines
     };
     check(set);
 
@@ -380,8 +312,67 @@ fn events_follow_corrected_clock() {
     let event = EventKind::ClockSet { step_ms: 3_000_000 }.into();
     line::write_event(&mut line, set, &event).unwrap();
     file.append(&line).unwrap();
-    check(Stamp {
+    let lines = check(Stamp {
         boot: Some(2),
         ..stamp(9_000_000)
     });
+    assert_eq!(lines[4]["at_ms"], set.at_ms.0);
+}
+
+#[test]
+fn copy_of_a_killed_trim_is_deleted() {
+    let dir = TempDir::new().unwrap();
+    let file = file_in(&dir, 1 << 20);
+    let copy = dir.path().join("state.history.new");
+    fs::write(&copy, "version 1\n").unwrap();
+    let _recorder = Recorder::start(Some(file.clone()));
+    wait_until(|| !lines(&file).is_empty());
+    assert!(!copy.exists());
+}
+
+fn write_at(file: &HistoryFile, millis: u64, event: impl Into<Event>) {
+    let mut text = Vec::new();
+    line::write_event(&mut text, stamp(millis), &event.into()).unwrap();
+    file.append(&text).unwrap();
+}
+
+#[test]
+fn restore_keeps_own_events_and_marks_the_gap() {
+    let dirs = [(); 2].map(|()| TempDir::new().unwrap());
+    let [old, new] = dirs.each_ref().map(|dir| file_in(dir, 1 << 20));
+    write_at(&old, 10, connected("K", Protection::Verified));
+    write_at(&old, 30, of("K", EventKind::ClusterGone));
+    write_at(&new, 20, EventKind::DaemonStarted { version: "4" });
+    write_at(&new, 90, EventKind::DaemonStopped);
+    let (saved, made_at) = (old.export().unwrap(), Some(Moment(50)));
+    assert!(new.import(&saved, made_at).unwrap());
+    let merged = lines(&new);
+    let expected = [
+        "daemon-started",
+        "node-connected",
+        "cluster-gone",
+        MISSED,
+        "daemon-stopped",
+    ];
+    assert_eq!(names(&merged), expected);
+    assert_eq!([&merged[3]["since_ms"], &merged[3]["at_ms"]], [50, 90]);
+
+    // Both files continue the backup now.
+    for file in [&old, &new] {
+        let before = lines(file);
+        assert!(!file.import(&saved, made_at).unwrap());
+        assert_eq!(lines(file), before);
+    }
+}
+
+#[test]
+fn export_is_limited_and_follows_no_link() {
+    let dir = TempDir::new().unwrap();
+    let file = file_in(&dir, 1 << 20);
+    write(&file, vec![connected("K", Protection::Verified); 500]);
+    assert!(file.export().unwrap() == fs::read(file.path()).unwrap());
+    assert!((9_000..10_100).contains(&file_in(&dir, 10_000).export().unwrap().len()));
+    fs::rename(file.path(), dir.path().join("other")).unwrap();
+    std::os::unix::fs::symlink("other", file.path()).unwrap();
+    assert!(file.export().is_err());
 }

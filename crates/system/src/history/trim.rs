@@ -9,7 +9,7 @@ use libqdevice::base::Protection;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::fs::File;
-use std::io::{self, BufReader, Seek as _, Write};
+use std::io::{self, Write};
 
 /// Events that share one turn.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -41,7 +41,7 @@ type Line = (usize, usize);
 pub(super) fn copy_newest(file: &File, out: &mut impl Write, size: usize) -> io::Result<()> {
     let mut fates = choose(&groups(file)?, size).into_iter();
     let mut written = out.write_all(HEADER);
-    read_from_start(file, |head, text| {
+    line::read_file(file, |head, text| {
         let result = match fates.next() {
             Some(Fate::Kept) => out.write_all(text).and_then(|()| out.write_all(b"\n")),
             Some(Fate::Marked(origin)) => writeln!(out, "{}", mark(head, origin)),
@@ -67,17 +67,12 @@ fn mark(newest: &Head<'_>, origin: Origin) -> serde_json::Value {
     gap
 }
 
-fn read_from_start(mut file: &File, visit: impl FnMut(&Head<'_>, &[u8])) -> io::Result<()> {
-    file.rewind()?;
-    line::read(BufReader::new(file), visit)
-}
-
 /// Returns the lines of each group, oldest first.
 fn groups(file: &File) -> io::Result<BTreeMap<Group, Vec<Line>>> {
     // The nodes of a cluster are all verified or all unverified, so the latest connection tells the
     // origin of an event. Before the first one in the file, that one does.
     let mut origins = BTreeMap::new();
-    read_from_start(file, |head, _| {
+    line::read_file(file, |head, _| {
         if let (Some(cluster), Some(protection)) = (&head.cluster, head.protection) {
             let entry = origins.entry(cluster.to_string());
             entry.or_insert(origin_of(protection));
@@ -85,7 +80,7 @@ fn groups(file: &File) -> io::Result<BTreeMap<Group, Vec<Line>>> {
     })?;
     let mut groups: BTreeMap<Group, Vec<Line>> = BTreeMap::new();
     let mut position = 0;
-    read_from_start(file, |head, text| {
+    line::read_file(file, |head, text| {
         let cluster = head.cluster.as_deref().map(str::to_owned);
         if let (Some(cluster), Some(protection)) = (&cluster, head.protection) {
             origins.insert(cluster.clone(), origin_of(protection));

@@ -1,13 +1,13 @@
 use super::fields::{Fields, shorten};
 use crate::clock;
-use chrono::{DateTime, Local};
+use jiff::civil::DateTime;
 use libqdevice::base::{Level, escape_controls};
 use std::fmt::Write;
 
 /// A log line.
 #[derive(Debug, Clone)]
 pub(super) struct Line {
-    at: DateTime<Local>,
+    at: DateTime,
     pub(super) level: Level,
     pub(super) text: String,
     pub(super) fields: Fields,
@@ -18,7 +18,7 @@ impl Line {
     /// on one line.
     pub(super) fn new(level: Level, text: &str, fields: Fields) -> Self {
         Self {
-            at: clock::wall_now(),
+            at: clock::wall_now().datetime(),
             level,
             text: escape_controls(text.into()).into_owned(),
             fields,
@@ -33,13 +33,13 @@ impl Line {
 
     /// Returns the line as a summary of `count` similar lines, with the current time.
     pub(super) fn repeated(mut self, count: u64) -> Self {
-        let at = self.at.format("%H:%M:%S");
+        let at = self.at.strftime("%H:%M:%S");
         // Writing to a string cannot fail.
         let _ = match count {
             1 => write!(self.text, " (repeated once, at {at})"),
             _ => write!(self.text, " (repeated {count} times, last at {at})"),
         };
-        self.at = clock::wall_now();
+        self.at = clock::wall_now().datetime();
         self.fields.repeated = Some(count.to_string());
         self
     }
@@ -56,7 +56,7 @@ impl Line {
 
     /// Returns the local time: `Nov 23 14:00:05`.
     pub(super) fn stamp(&self) -> impl std::fmt::Display {
-        self.at.format("%b %d %H:%M:%S")
+        self.at.strftime("%b %d %H:%M:%S")
     }
 }
 
@@ -66,11 +66,10 @@ const TEXT_KEPT: usize = 1024;
 #[cfg(test)]
 mod tests {
     use super::*;
-    use chrono::TimeZone;
 
     #[test]
     fn stderr_line_has_c_format() {
-        let at = Local.with_ymd_and_hms(2026, 11, 3, 4, 5, 6).unwrap();
+        let at = jiff::civil::datetime(2026, 11, 3, 4, 5, 6, 0);
         let line = |level| {
             Line {
                 at,

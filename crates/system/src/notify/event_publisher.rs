@@ -140,7 +140,7 @@ pub enum Incoming<R> {
     /// A request from D-Bus.
     Request(R),
     /// An event about certificates, to be published.
-    Event(Event),
+    Event(Box<Event>),
 }
 
 impl<R> Requests<R> {
@@ -160,7 +160,7 @@ impl<R> Requests<R> {
     pub async fn next(&mut self) -> Incoming<R> {
         tokio::select! {
             Some(request) = self.requests.recv() => Incoming::Request(request),
-            Some(event) = self.certificate_events.recv() => Incoming::Event(event),
+            Some(event) = self.certificate_events.recv() => Incoming::Event(Box::new(event)),
             else => std::future::pending().await,
         }
     }

@@ -190,8 +190,11 @@ fn compare_history(browser: &mut Browser, tool: &str, args: &[&str]) {
         entries.sort_by_key(|(at, ..)| *at);
         entries.reverse();
         let sentences: Vec<&str> = entries.iter().map(|(.., words)| words.as_str()).collect();
+        let totals = list(&history["totals_table"]).iter().skip(1);
+        let incidents: Vec<&str> = totals.map(|row| text(&row[3])).collect();
         format!(
-            "{} && document.querySelector('#history time').textContent === {}",
+            "{} && {} && document.querySelector('#history time').textContent === {}",
+            has_texts("#totals td:nth-child(4)", &incidents),
             has_texts("#history span", &sentences),
             entries[0].1
         )

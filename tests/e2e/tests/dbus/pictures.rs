@@ -17,10 +17,11 @@ use qdevice_pki::certs::{
     Authority, CertifiedName, Credential, Key, KeyKind, Request, SERVER_NAME, generate_key,
 };
 use qdevice_pki::tls::Connector;
-use qdevice_system::clock::wall_now;
+use qdevice_system::clock::wall_millis;
 use serde_json::json;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::time::{Duration, UNIX_EPOCH};
 use std::{env, fs};
 use test_support::process::Process;
 
@@ -45,7 +46,10 @@ impl Certificates {
     fn connector(&self, cluster: &str) -> Connector {
         let (name, key) = (CertifiedName::parse(cluster.as_bytes()).unwrap(), key());
         let request = Request::new(&name, &key).unwrap();
-        let certificate = self.0.certify_cluster(&request, wall_now().into());
+        let certificate = self.0.certify_cluster(
+            &request,
+            (UNIX_EPOCH + Duration::from_millis(wall_millis())).into(),
+        );
         let own = Credential {
             certificate: certificate.unwrap(),
             key,

@@ -43,11 +43,20 @@ fn options_select_incidents_and_events() {
     testbed.start_arbiter().unwrap();
     testbed.start_two().unwrap();
     testbed.split_two().unwrap();
-    let story = until_shown(&testbed, &["history"], "had no quorum on node2 from ");
+    let story = until_shown(
+        &testbed,
+        &["history"],
+        "kept its quorum on node1, and node2 had none from ",
+    );
     assert!(story.contains("split into (node1) and (node2)"), "{story}");
     let report = json(&server(&testbed, &["history", "--json", "-n", "1"]));
     let outage = report["incidents"][0]["outages"].as_array().unwrap().last();
     assert_eq!(outage.unwrap()["node"], 2, "{report}");
+    assert_eq!(report["totals"][0]["cluster"], "loopback", "{report}");
+    assert!(
+        story.contains("NO QUORUM") && story.contains("\nloopback "),
+        "{story}"
+    );
     assert_eq!(report["has_older"], true, "{report}");
     let events = server(&testbed, &["history", "--events", "--since", "-1h"]);
     assert!(events.contains("is chosen for the vote"), "{events}");

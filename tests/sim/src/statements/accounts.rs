@@ -12,7 +12,9 @@ use super::truth::{Daemon, History, Truth};
 use libqdevice::base::{DisconnectReason, NodeId, ServerLoss};
 use libqdevice::report::Moment;
 use qdevice_health::events::{Restart, Source};
-use qdevice_health::incidents::{self, Fact, Incident, Item, Period, START_MS, Step};
+use qdevice_health::incidents::{
+    self, Blackout, Fact, Incident, Item, Period, Query, START_MS, Step, Totals,
+};
 use std::ops::Range;
 
 type Span = Range<u64>;
@@ -20,6 +22,7 @@ type Span = Range<u64>;
 /// The incidents of one daemon, and the truth.
 pub(super) struct Accounts<'a> {
     pub(super) incidents: Vec<Incident>,
+    pub(super) totals: Option<Totals>,
     speaker: Speaker,
     truth: &'a History,
     histories: &'a Histories,
@@ -41,9 +44,14 @@ impl<'a> Accounts<'a> {
         // A daemon that is down at the end has not seen the time since then.
         let runs = truth.spans(now, |it| daemon(it, speaker) == Daemon::Running);
         let now = runs.last().map_or(0, |span| span.end);
-        let items = incidents::derive(source, histories.entries(speaker).to_vec(), Moment(now));
-        let incidents = items.into_iter().filter_map(|item| match item {
-            Item::Incident(incident) => Some(incident),
+        let query = Query {
+            cluster: Some("sim"),
+            ..Query::default()
+        };
+        let entries = histories.entries(speaker).to_vec();
+        let mut selection = incidents::derive(source, query, entries, Moment(now));
+        let incidents = selection.items.into_iter().filter_map(|item| match item {
+            Item::Incident(incident) => Some(*incident),
             Item::Note(_) => None,
         });
         let is_stalled = |it: &Truth| {
@@ -52,6 +60,7 @@ impl<'a> Accounts<'a> {
         };
         Self {
             incidents: incidents.collect(),
+            totals: selection.totals.pop(),
             stalls: truth.spans(now, is_stalled),
             speaker,
             truth,
@@ -70,6 +79,9 @@ impl<'a> Accounts<'a> {
             }
             for outage in incident.outages.iter().filter(|it| !self.is_real(it)) {
                 faults.push(("an account has a false outage", format!("{outage:?}")));
+            }
+            if !self.has_true_headline(incident) {
+                faults.push(("an account has a false headline", format!("{incident:?}")));
             }
             if self.outlasts_recovery(incident) {
                 faults.push(("an incident does not end", format!("{incident:?}")));
@@ -92,6 +104,60 @@ impl<'a> Accounts<'a> {
             if self.speaker.node().is_none_or(|own| own == node) {
                 faults.extend(self.omissions(node));
             }
+        }
+        faults.extend(self.false_totals());
+        faults
+    }
+
+    /// Whether the nodes have kept their quorum where the account says so, and all lacked it where
+    /// the account is certain of that.
+    fn has_true_headline(&self, incident: &Incident) -> bool {
+        let is_throughout = |fact: &dyn Fn(&Truth) -> bool, span: Span| {
+            let error = self.error(self.allowance.full, &span);
+            is_covered(span, &self.spans(fact), error)
+        };
+        let whole = incident.began_at.0..incident.ended_at().map_or(self.now, |at| at.0);
+        let has_kept = |id: &NodeId| is_throughout(&|it| has_quorum(it, index(*id)), whole.clone());
+        let mut certain = incident.blackouts.iter().filter(|it| it.is_certain);
+        incident.kept_on.iter().all(has_kept)
+            && certain.all(|it| is_throughout(&|truth| self.is_down(truth), self.span_of(it)))
+    }
+
+    fn span_of(&self, blackout: &Blackout) -> Span {
+        blackout.from.0..blackout.until.map_or(self.now, |until| until.0)
+    }
+
+    /// Whether none of the nodes for which the daemon speaks has quorum.
+    fn is_down(&self, truth: &Truth) -> bool {
+        match self.speaker {
+            Speaker::Node(own) => !has_quorum(truth, own),
+            Speaker::Arbiter(_) => !truth.all_nodes().any(|node| has_quorum(truth, node)),
+        }
+    }
+
+    /// Checks that the blackouts cover each time without any quorum, and add up to the totals.
+    fn false_totals(&self) -> Vec<(&'static str, String)> {
+        let Some(totals) = &self.totals else {
+            return Vec::new();
+        };
+        let blackouts = self.incidents.iter().flat_map(|it| &it.blackouts);
+        let told: Vec<Span> = blackouts.map(|it| self.span_of(it)).collect();
+        let mut faults = Vec::new();
+        for real in self.spans(|it| self.is_down(it)) {
+            let known = real.start.max(totals.known_from_ms.0).max(self.known_at())..real.end;
+            if !is_covered(known, &told, self.error(self.allowance.full, &real)) {
+                faults.push(("the totals omit downtime", format!("{real:?}")));
+            }
+        }
+        let sum: u64 = told.iter().map(|span| span.end - span.start).sum();
+        if sum != totals.without_quorum_ms + totals.unknown_ms + totals.planned_ms {
+            faults.push(("the totals differ from the accounts", format!("{totals:?}")));
+        }
+        // A node that the daemon does not hear from may have quorum, but then the time is unknown.
+        let is_harmed = |it: &Truth| it.all_nodes().any(|node| !has_quorum(it, node));
+        let with_error = |it: &Span| it.end - it.start + 2 * self.error(self.allowance.full, it);
+        if totals.without_quorum_ms > self.spans(is_harmed).iter().map(with_error).sum() {
+            faults.push(("the totals invent downtime", format!("{totals:?}")));
         }
         faults
     }
@@ -192,6 +258,10 @@ impl<'a> Accounts<'a> {
                 Daemon::Running | Daemon::Stalled | Daemon::Gone => false,
             }),
             Fact::Disconnected(Some(DisconnectReason::Silent)) => of_each(&is_cut_off),
+            Fact::NodeRestarted => of_each(&|it, node| match self.speaker {
+                Speaker::Node(_) => false,
+                Speaker::Arbiter(own) => it.nodes[node].is_up && !it.is_connected(node, own),
+            }),
             Fact::Disconnected(_) => of_each(&|it, node| match self.speaker {
                 Speaker::Node(_) => false,
                 Speaker::Arbiter(own) => !it.is_connected(node, own),
@@ -204,7 +274,7 @@ impl<'a> Accounts<'a> {
             Fact::ArbiterLost(Some(ServerLoss::Silent)) => {
                 was(&|it| self.speaker.node().is_some_and(|own| is_cut_off(it, own)))
             }
-            Fact::ArbiterLost(_) | Fact::ArbiterUnavailable(_) | Fact::Rejected(_) => {
+            Fact::ArbiterLost(_) | Fact::ArbiterUnavailable(_) | Fact::Rejected(..) => {
                 was(&lacks_arbiter)
             }
             Fact::DaemonStopped => was(&|it| daemon(it, self.speaker) == Daemon::Stopped),
@@ -213,7 +283,9 @@ impl<'a> Accounts<'a> {
                 started_at,
             } => self.has_died(at, started_at.0, *restart),
             Fact::Alarm(_) => was(&deserves_alarm),
-            Fact::DaemonStarted
+            Fact::DaemonStarted(_)
+            | Fact::BackupEnds
+            | Fact::Unanswered
             | Fact::HeuristicsFailed
             | Fact::Granted(..)
             | Fact::NotGranted(_)
@@ -318,6 +390,10 @@ const fn daemon(truth: &Truth, speaker: Speaker) -> Daemon {
     }
 }
 
+fn has_quorum(truth: &Truth, node: usize) -> bool {
+    truth.nodes[node].is_up && truth.nodes[node].is_quorate
+}
+
 fn deserves_alarm(truth: &Truth) -> bool {
     !truth.is_whole()
         || truth.has_recent_namesake
@@ -367,7 +443,7 @@ mod tests {
         (plan.token, plan.has_punctual_rings) = (6_600, true);
         for (at, duration, kind) in [
             (150_000, 300_000, FaultKind::Crash(1)),
-            (250_000, 50_000, FaultKind::CrashServer),
+            (250_000, 120_000, FaultKind::CrashServer),
         ] {
             plan.faults.push(Fault { at, duration, kind });
         }
@@ -385,10 +461,20 @@ mod tests {
     #[test]
     fn statement_without_its_outage_is_caught() {
         let wrong = night(|line| line["without_quorum"] = serde_json::json!([]));
-        assert!(
-            wrong.contains(&"an account omits an outage".to_owned()),
-            "{wrong:?}"
-        );
+        for kind in ["an account omits an outage", "the totals omit downtime"] {
+            assert!(wrong.contains(&kind.to_owned()), "{wrong:?}");
+        }
+    }
+
+    #[test]
+    fn quorum_that_was_not_kept_is_caught() {
+        let wrong = night(|line| {
+            if line["new"] == "inquorate" {
+                line["new"] = "quorate".into();
+            }
+        });
+        let kind = "an account has a false headline".to_owned();
+        assert!(wrong.contains(&kind), "{wrong:?}");
     }
 
     #[test]
@@ -406,7 +492,7 @@ mod tests {
     fn death_that_is_called_a_clean_stop_is_caught() {
         let wrong = night(|line| {
             if line["event"] == "node-disconnected" {
-                line["text"] = "its daemon has stopped cleanly".into();
+                line["farewell"] = "stop".into();
             }
         });
         assert_eq!(wrong, ["an account has a false cause"]);

@@ -1,10 +1,11 @@
 //! Writes a mail. Its size is limited, because the hook receives it in environment variables.
 
-use super::message::{Calendar, MINUTE, Message, in_words};
+use super::message::{Calendar, MINUTE, Message};
 use super::outages::Period;
 use super::topic::Topic;
 use crate::Problem;
 use crate::events::health::Course;
+use crate::times::duration;
 use libqdevice::report::{HealthLevel, Moment};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -28,6 +29,19 @@ pub struct Cleared {
     pub cluster: String,
     /// Start of the first of these problems.
     pub since: Moment,
+    /// The cluster's paragraph in the text, whose first line has the times of the alarm.
+    paragraph: String,
+}
+
+impl Mail {
+    /// Appends the account of a cluster. It replaces the times of the alarm, which begins later
+    /// than the incident.
+    pub fn add_account(&mut self, cleared: &Cleared, account: &str) {
+        if let Some((_, rest)) = cleared.paragraph.split_once('\n') {
+            self.text = self.text.replacen(&cleared.paragraph, rest, 1);
+        }
+        self.text = format!("{}\n\n{account}", self.text);
+    }
 }
 
 /// A cluster that a mail mentions.
@@ -72,11 +86,12 @@ impl Cluster<'_> {
         format!("cluster {}: {headline} ({level})", self.name)
     }
 
-    fn cleared(&self, calendar: Calendar) -> Option<Cleared> {
+    fn cleared(&self, calendar: Calendar, paragraph: &str) -> Option<Cleared> {
         match self.topic.outages().period()? {
             Period::Over { began_at, .. } => Some(Cleared {
                 cluster: self.name.to_owned(),
                 since: calendar.moment(began_at),
+                paragraph: paragraph.to_owned(),
             }),
             Period::Open { .. } => None,
         }
@@ -130,8 +145,11 @@ pub(super) fn compose(
              network connection and the firewall of this host first"));
     }
     paragraphs.extend(notices.iter().map(|notice| notice.dated(calendar.now)));
+    let mut cleared = Vec::new();
     for (cluster, state) in detailed.iter().zip(&states) {
-        paragraphs.push(cluster.paragraph(calendar, state));
+        let paragraph = cluster.paragraph(calendar, state);
+        cleared.extend(cluster.cleared(calendar, &paragraph));
+        paragraphs.push(paragraph);
     }
     paragraphs.extend(overview("Further clusters:", rest));
     paragraphs.extend(overview("Reported earlier, and not cleared yet:", others));
@@ -144,10 +162,7 @@ pub(super) fn compose(
         subject: subjects.join("; "),
         text: paragraphs.join("\n\n"),
         records: events.filter_map(|message| message.json.clone()).collect(),
-        cleared: detailed
-            .iter()
-            .filter_map(|one| one.cleared(calendar))
-            .collect(),
+        cleared,
     }
 }
 
@@ -179,7 +194,7 @@ fn subject(due: &[Cluster<'_>], state: &Message, lost: usize) -> String {
 /// Returns the sentence that says when the problems of a cluster began.
 fn times(calendar: Calendar, period: Period) -> String {
     let with_age = |at| {
-        let age = in_words(calendar.now.saturating_sub(at));
+        let age = duration(calendar.now.saturating_sub(at));
         format!("{} ({age} ago)", calendar.time(at))
     };
     match period {
@@ -194,7 +209,7 @@ fn times(calendar: Calendar, period: Period) -> String {
         Period::Over { began_at, ended_at } => format!(
             "The problem began at {} and lasted {}, until {}.",
             calendar.time(began_at),
-            in_words(ended_at.saturating_sub(began_at)),
+            duration(ended_at.saturating_sub(began_at)),
             calendar.time(ended_at)
         ),
     }

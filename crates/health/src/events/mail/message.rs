@@ -3,7 +3,7 @@
 use crate::Problem;
 use crate::events::Record;
 use crate::events::health::Course;
-use crate::times::TimeText;
+use crate::times::{TimeText, duration};
 use libqdevice::base::phrases::prefix;
 use libqdevice::report::{HealthLevel, Moment};
 use serde::{Deserialize, Serialize};
@@ -83,7 +83,7 @@ impl Message {
     }
 
     pub(super) fn age(&self, now: u64) -> String {
-        in_words(now.saturating_sub(self.at))
+        duration(now.saturating_sub(self.at))
     }
 }
 
@@ -114,17 +114,7 @@ pub(super) fn dated(now: u64, at: u64, text: &str) -> String {
     if age < 2 * MINUTE {
         return text.to_owned();
     }
-    format!("The following was written {} ago:\n{text}", in_words(age))
-}
-
-/// Returns a duration in words, such as `3 hours`. It is rounded down.
-pub(super) fn in_words(duration: u64) -> String {
-    for (unit, name) in [(DAY, "days"), (HOUR, "hours"), (MINUTE, "minutes")] {
-        if duration >= 2 * unit {
-            return format!("{} {name}", duration / unit);
-        }
-    }
-    format!("{} s", duration / 1_000)
+    format!("The following was written {} ago:\n{text}", duration(age))
 }
 
 /// Limits a text to a length that suits the subject line.

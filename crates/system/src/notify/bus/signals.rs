@@ -108,6 +108,7 @@ pub fn signal(record: &Record) -> Option<(&'static str, Structure<'static>)> {
         | EventKind::ClockSet { .. }
         | EventKind::AbsenceReported(_)
         | EventKind::VoteWithheld { .. }
+        | EventKind::ServerRefused
         | EventKind::TakeOverRequested
         | EventKind::CertificateSigned
         | EventKind::CertificateRevoked

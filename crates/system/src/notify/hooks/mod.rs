@@ -18,6 +18,7 @@ use crate::history::HistoryFile;
 use crate::ipc::Reply;
 use crate::ipc_server::{Question, Then};
 use crate::log::{counted, tell, tell_of};
+pub use accounts::run_as_child;
 pub use find::{Found, Refusal, has_line, is_trusted};
 use libqdevice::base::Level;
 use libqdevice::report::HooksReport;

@@ -197,7 +197,7 @@ fn environment(record: &Record) -> Vec<(&'static str, String)> {
 }
 
 /// How a hook ended.
-enum Ended {
+pub(super) enum Ended {
     Exited(ExitStatus),
     TimedOut,
 }
@@ -234,7 +234,7 @@ async fn execute(
 
 /// Runs a hook as [`execute`] does, and reads its output meanwhile, so that a hook that prints a
 /// lot never blocks.
-async fn capture(
+pub(super) async fn capture(
     mut command: Command,
     patience: Duration,
     output: &mut Vec<u8>,

@@ -224,8 +224,8 @@ fn deferred_recipient_has_its_own_queue() {
     let file = serde_json::to_vec(&outbox.stored(at(3), json!({}))).unwrap();
     let mut outbox = Outbox::new(Source::Qnetd, at(600), wall(at(600)), utc);
     outbox.restore(at(600), StoredAlarms::<Value>::from_text(&file).unwrap());
-    for mail in [first, second] {
-        let text = format!("The following was written 9 minutes ago:\n{}", mail.text);
+    for (mail, age) in [(first, "9 min 59 s"), (second, "9 min 57 s")] {
+        let text = format!("The following was written {age} ago:\n{}", mail.text);
         let late = Mail { text, ..mail };
         assert_eq!(outbox.retries(at(600)), [("busy".to_owned(), late)]);
         outbox.on_receipt(at(600), retry("busy", Delivery::Accepted));
@@ -328,6 +328,17 @@ fn lost_clusters_share_their_mails() {
 }
 
 #[test]
+fn account_replaces_the_times_of_an_all_clear() {
+    let mut world = World::healthy();
+    world.flap(&[N2], 60, 60);
+    let mut mail = world.mailboxes[N2].mails.pop().unwrap();
+    assert!(mail.text.starts_with("The problem began at"), "{mail:?}");
+    mail.add_account(&mail.cleared[0].clone(), "The account.");
+    assert!(mail.text.starts_with("Cluster K is ok"), "{mail:?}");
+    assert!(mail.text.ends_with("\n\nThe account."), "{mail:?}");
+}
+
+#[test]
 fn reminder_follows_after_a_day_and_then_weekly() {
     let mut world = World::healthy();
     world.shut_down(N1);
@@ -336,11 +347,11 @@ fn reminder_follows_after_a_day_and_then_weekly() {
     let expect_age = |world: &World, age: &str| {
         for host in [N2, ARBITER] {
             let text = &world.mailboxes[host].mails[0].text;
-            let start = format!("The problem began at 2027-01-15 08:01:01 UTC ({age} ago).\n");
+            let start = format!("The problem began at 2027-01-15 08:01:01 UTC ({age} ");
             assert!(text.starts_with(&start), "{text}");
         }
     };
-    for (days, age) in [(1, "15 minutes"), (7, "24 hours")] {
+    for (days, age) in [(1, "15 min"), (7, "24 h")] {
         world.run(120);
         expect_age(&world, age);
         assert_eq!(world.mails(), ["", STOPPED, STOPPED]);
@@ -371,7 +382,7 @@ fn each_problem_has_its_own_start() {
         times(&world, N2),
         [
             "The problem began at 08:01:08 UTC (10 s ago).",
-            "The oldest open problem began at 08:01:08 UTC (10 minutes ago), and the newest at \
+            "The oldest open problem began at 08:01:08 UTC (10 min 5 s ago), and the newest at \
              08:11:13 UTC (0 s ago)."
         ]
     );
@@ -401,7 +412,7 @@ fn all_clear_gives_the_length_despite_a_restart() {
         times(&world, N2),
         [
             "The problem began at 08:01:13 UTC (10 s ago).",
-            "The problem began at 08:01:13 UTC and lasted 9 minutes, until 08:11:04 UTC."
+            "The problem began at 08:01:13 UTC and lasted 9 min 51 s, until 08:11:04 UTC."
         ]
     );
 
@@ -433,7 +444,7 @@ fn start_stored_by_rc10_is_kept() {
     world.run(60);
     assert_eq!(
         times(&world, N1),
-        ["The problem began at 08:00:00 UTC and lasted 12 minutes, until 08:12:03 UTC."]
+        ["The problem began at 08:00:00 UTC and lasted 12 min 3 s, until 08:12:03 UTC."]
     );
 }
 

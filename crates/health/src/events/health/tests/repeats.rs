@@ -104,7 +104,7 @@ fn all_clear_follows_one_quiet_hour() {
     assert_eq!(world.mails(), [""; 3]);
     world.run(120);
     let text = &world.mailboxes[N2].mails[0].text;
-    assert!(text.contains("hours ago: n2 has no connection"), "{text}");
+    assert!(text.contains("7 h ago: n2 has no connection"), "{text}");
     assert_eq!(world.mails(), ["ok"; 3]);
 
     world.run(24 * HOUR);

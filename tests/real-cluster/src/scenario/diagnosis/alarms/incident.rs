@@ -36,7 +36,8 @@ pub(super) fn night(site: &mut Site<'_>) -> Result<()> {
     println!("{history}");
     // The first start of the cluster comes before the night.
     let mut lines = history.lines().skip_while(|line| !line.contains(OUTAGE));
-    ensure!(lines.clone().count() <= 10, "the account is too long");
+    let account = lines.clone().take_while(|line| !line.is_empty());
+    ensure!(account.count() <= 10, "the account is too long");
     for fact in FACTS {
         let found = lines.find(|line| line.contains(fact));
         found.with_context(|| format!("the history lacks this in its place: {fact}"))?;
@@ -47,7 +48,7 @@ pub(super) fn night(site: &mut Site<'_>) -> Result<()> {
     check_length(&history, lost_at, regained_at)
 }
 
-const OUTAGE: &str = "Cluster test had no quorum on n1 from ";
+const OUTAGE: &str = "n1 had no quorum from ";
 
 const FACTS: [&str; 7] = [
     OUTAGE,

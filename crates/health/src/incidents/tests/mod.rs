@@ -1,10 +1,21 @@
 use super::*;
+use crate::events::{MISSED, Source};
 use crate::times::utc;
-use proptest::prelude::*;
+use libqdevice::report::Moment;
 use serde_json::{Value, json};
+
+mod headlines;
+mod queries;
 
 /// 2027-01-15 08:00:00 UTC.
 const START: u64 = 1_800_000_000_000;
+
+const DB: Query<'_> = Query {
+    cluster: Some("db"),
+    since: None,
+    until: None,
+    limit: None,
+};
 
 /// The events of cluster db, whose nodes 1 and 2 are called n1 and n2.
 #[derive(Default)]
@@ -54,7 +65,7 @@ impl History {
     }
 
     fn stop_node_2(&mut self, second: u64) -> &mut Self {
-        let fields = json!({"node": 2, "reason": "closed", "text": crate::events::CLEAN_STOP});
+        let fields = json!({"node": 2, "reason": "closed", "farewell": "stop"});
         self.add(second, "node-disconnected", fields)
             .ring(second + 1, 1, &[1])
     }
@@ -88,9 +99,34 @@ impl History {
         history
     }
 
+    fn select(&self, source: Source, query: Query<'_>) -> Selection {
+        let last = self.0.last().map_or(0, |entry| entry.at_ms.0);
+        derive(
+            source,
+            query,
+            self.0.clone(),
+            Moment(last.max(START + 3_600_000)),
+        )
+    }
+
+    fn silent(&mut self, second: u64, node: u32) -> &mut Self {
+        self.add(
+            second,
+            "node-disconnected",
+            json!({"node": node, "reason": "silent"}),
+        )
+    }
+
+    /// Adds the statement of a node that has had quorum since it lost its connection.
+    fn was_quorate(&mut self, second: u64, node: u32) -> &mut Self {
+        let fields = json!({"node": node, "lost_ago_ms": 60_000, "known_ago_ms": 60_000});
+        self.add(second, "absence-reported", fields)
+    }
+
     fn text(&self, source: Source) -> String {
-        let now = Moment(START + 3_600_000);
-        let lines = derive(source, self.0.clone(), now)
+        let lines = self
+            .select(source, DB)
+            .items
             .into_iter()
             .map(|item| match item {
                 Item::Incident(incident) => incident.paragraph(utc),
@@ -154,7 +190,9 @@ fn arbiter_tells_the_outage_that_it_missed() {
     let vote = "the partition of n1 got the vote, because no other eligible partition is connected \
                 to this arbiter. It had waited";
     let expected = format!(
-        "2027-01-15 08:01:40 UTC Cluster db had no quorum on n1 from 08:03:21 to 08:04:26 (65 s).
+        "2027-01-15 08:01:40 UTC No node of cluster db is known to have had quorum from 08:03:21 \
+         to 08:04:26 (65 s).
+    n1 had no quorum from 08:03:21 to 08:04:26 (65 s).
     At 08:01:40, n2 stopped responding.
     At 08:01:45, {vote} 5 s for the other nodes to report or time out.
     At 08:03:10, the arbiter went down without a clean stop, and its host rebooted, as after a \
@@ -177,7 +215,7 @@ fn old_node_leaves_an_unknown_time() {
         .quorum(266, 1, "quorate");
     let text = history.text(Source::Qnetd);
     for part in [
-        "no quorum on n1 at least from 08:04:11 to 08:04:26 (15 s).",
+        "n1 had no quorum at least from 08:04:11 to 08:04:26 (15 s).",
         "Before its start at 08:04:10, the arbiter went down without a clean stop.",
         "15 s for an earlier vote to be withdrawn or to expire.",
         "whether n1 had quorum for some time before 08:04:11.",
@@ -233,7 +271,8 @@ fn split_is_one_step() {
         .quorum(130, 2, "quorate");
     assert_eq!(
         history.text(Source::Qnetd),
-        "2027-01-15 08:01:40 UTC Cluster db had no quorum on n2 from 08:01:40 to 08:02:10 (30 s).
+        "2027-01-15 08:01:40 UTC Cluster db kept its quorum on n1, and n2 had none from 08:01:40 \
+         to 08:02:10 (30 s).
     At 08:01:40, the cluster split into (n1) and (n2).
     At 08:01:40, the partition of n1 got the vote, because the partitions are tied, and it \
          contains the tie-breaker node.
@@ -263,7 +302,7 @@ fn alarm_without_other_events_is_an_incident() {
 }
 
 #[test]
-fn node_learns_names_and_clean_stops_of_others() {
+fn node_learns_names_from_lines_of_rc_12() {
     let sentence = "n1 of cluster db is in ring 1.4 with nodes n1, other";
     let ring = json!({"node": 1, "membership": [1, 2], "sentence": sentence});
     let mut history = History::default();
@@ -289,7 +328,7 @@ fn death_after_lone_boot_keeps_the_outage() {
         .add(100, "daemon-started", json!({}));
     let text = history.text(Source::Qdevice);
     assert!(
-        text.contains("n1 from 08:00:00, for an unknown time."),
+        text.contains("n1 had no quorum from 08:00:00, for an unknown time."),
         "{text}"
     );
 }
@@ -319,39 +358,4 @@ fn long_incident_has_a_short_account() {
     let text = history.text(Source::Qnetd);
     assert!(text.contains("96 more outages on n1"), "{text}");
     assert!(text.lines().count() < 25, "{text}");
-}
-
-proptest! {
-    #![proptest_config(ProptestConfig {
-        rng_seed: proptest::test_runner::RngSeed::Fixed(1),
-        failure_persistence: None,
-        ..ProptestConfig::default()
-    })]
-
-    /// A file can be damaged, a clock can jump, and a client can state anything.
-    #[test]
-    fn any_events_give_ordered_accounts(
-        events in prop::collection::vec((0..18_usize, 0..900_u64, 1..4_u32, any::<u64>()), 0..60)
-    ) {
-        let others = ["daemon-started", "daemon-stopped", "unplanned-restart", MISSED];
-        let names: Vec<&str> = cluster::EVENTS.into_iter().chain(others).collect();
-        let mut history = History::default();
-        for (event, second, node, ago) in events {
-            let ago = ago >> (second % 64);
-            let word = ["ack", "quorate", "silent", "closed"][usize::from(ago.to_le_bytes()[0] % 4)];
-            history.add(second, names[event], json!({
-                "node": node, "membership": [node, 1], "nodes": [node], "new": word,
-                "reason": word, "lost_ago_ms": ago, "known_ago_ms": ago / 2, "problems": [],
-                "without_quorum": [{"began_ago_ms": ago / 3, "ended_ago_ms": second}],
-            }));
-        }
-        for source in [Source::Qnetd, Source::Qdevice] {
-            for item in derive(source, history.0.clone(), Moment(START)) {
-                prop_assert!(item.began_at() <= item.changed_at());
-                if let Item::Incident(incident) = item {
-                    prop_assert!(incident.account(utc).iter().all(|line| line.ends_with('.')));
-                }
-            }
-        }
-    }
 }

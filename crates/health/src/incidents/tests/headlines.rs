@@ -1,0 +1,253 @@
+//! The first sentence of an account, and the causes that it names.
+
+use super::*;
+
+fn assert_has(text: &str, parts: &[&str]) {
+    for part in parts {
+        assert!(text.contains(part), "{part}\n{text}");
+    }
+}
+
+#[test]
+fn power_failure_of_the_site_is_downtime() {
+    let mut history = History::healthy();
+    history.silent(100, 1).silent(101, 2);
+    for node in [1, 2] {
+        let started = json!({"node": node, "known_ago_ms": 0});
+        history
+            .join(216, node)
+            .add(216, "absence-reported", started);
+    }
+    let expected = "No node of cluster db is known to have had quorum from 08:01:41 to 08:03:36 \
+        (115 s).\n    corosync-qdevice has started again on n1 and n2, as after a reboot.";
+    assert_has(&history.text(Source::Qnetd), &[expected]);
+    let totals = &history.select(Source::Qnetd, DB).totals[0];
+    assert_eq!((totals.unknown_ms, totals.incidents), (115_000, 1));
+}
+
+#[test]
+fn lost_uplink_is_no_downtime() {
+    let mut history = History::healthy();
+    history.silent(100, 1).silent(101, 2);
+    history.join(150, 1).was_quorate(150, 1);
+    history.join(151, 2).was_quorate(151, 2);
+    assert_has(
+        &history.text(Source::Qnetd),
+        &["UTC Cluster db kept its quorum.\n"],
+    );
+    let totals = &history.select(Source::Qnetd, DB).totals[0];
+    assert_eq!(totals.unknown_ms + totals.without_quorum_ms, 0);
+}
+
+#[test]
+fn survivor_keeps_running_alone() {
+    let mut history = History::night();
+    history.0.pop();
+    let parts = [
+        "Cluster db kept its quorum on n1.",
+        "n1 got the vote and kept running alone",
+    ];
+    assert_has(&history.text(Source::Qnetd), &parts);
+}
+
+#[test]
+fn loss_on_every_node_is_certain() {
+    let mut history = History::healthy();
+    history
+        .quorum(100, 1, "inquorate")
+        .quorum(100, 2, "inquorate");
+    history.quorum(120, 1, "quorate").quorum(120, 2, "quorate");
+    let expected = "UTC Cluster db had no quorum from 08:01:40 to 08:02:00 (20 s).\n    The";
+    assert_has(&history.text(Source::Qnetd), &[expected]);
+}
+
+#[test]
+fn exit_is_planned_only_in_the_same_ring() {
+    for (seq, is_planned) in [(4, true), (9, false)] {
+        let ring = |seq| json!({"node": 1, "membership": [1, 2], "ring": {"node": 1, "seq": seq}});
+        let exit = json!({"node": 1, "reason": "closed", "farewell": "exit"});
+        let mut history = History::healthy();
+        history
+            .add(1, "membership-reported", ring(4))
+            .add(100, "node-disconnected", exit)
+            .add(101, "node-connected", json!({"node": 1}))
+            .add(101, "membership-reported", ring(seq))
+            .quorum(101, 1, "quorate");
+        let text = history.text(Source::Qnetd);
+        assert_eq!(
+            text.contains("db, n1 restarted corosync-qdevice."),
+            is_planned,
+            "{text}"
+        );
+        let totals = &history.select(Source::Qnetd, DB).totals[0];
+        assert_eq!(totals.planned_stops, u64::from(is_planned));
+    }
+}
+
+#[test]
+fn update_is_one_line_with_the_new_version() {
+    let mut history = History::default();
+    for (second, version) in [(0, "4.0.0"), (101, "4.0.1")] {
+        history
+            .add(second.max(1) - 1, "daemon-stopped", json!({}))
+            .add(second, "daemon-started", json!({"version": version}))
+            .ring(second, 1, &[1, 2])
+            .quorum(second, 1, "quorate")
+            .add(second, "server-connected", json!({}));
+    }
+    let selection = history.select(Source::Qdevice, DB);
+    let Some(Item::Incident(update)) = selection.items.last() else {
+        panic!("{selection:?}");
+    };
+    let account = update.account(utc);
+    assert!(update.is_planned() && account.len() == 1, "{account:?}");
+    assert_has(&account[0], &["started with the new version 4.0.1."]);
+}
+
+#[test]
+fn vote_into_a_dead_connection_is_not_granted() {
+    let mut history = History::healthy();
+    history.ring(100, 1, &[1]).ring(100, 2, &[2]).silent(104, 1);
+    history
+        .choose(104, &[2], "alone")
+        .vote(104, 2, "ack")
+        .silent(107, 2);
+    let text = history.text(Source::Qnetd);
+    assert_has(&text, &["sent the vote to n2, which then timed out"]);
+    assert!(!text.contains("got the vote"), "{text}");
+}
+
+#[test]
+fn failed_heuristics_are_the_reason() {
+    let mut history = History::healthy();
+    history
+        .ring(100, 1, &[1])
+        .add(100, "heuristics-changed", json!({"node": 1, "new": "fail"}))
+        .ring(100, 2, &[2])
+        .choose(100, &[2], "score")
+        .vote(100, 2, "ack");
+    let expected = "n2 got the vote, because the heuristics failed on n1.";
+    assert_has(&history.text(Source::Qnetd), &[expected]);
+}
+
+#[test]
+fn mismatch_of_tls_follows_the_closed_connection() {
+    use libqdevice::base::{NodeId, NodeNames, TlsSupport};
+    use libqdevice::client::{LinkFault, Notice, Reason};
+
+    let names = NodeNames::default();
+    let mut builder = crate::events::DeviceEventBuilder::new("db".into(), NodeId(1), &names);
+    let (server, client) = (TlsSupport::Unsupported, TlsSupport::Required);
+    let mismatch = Notice::Ended(Reason::IncompatibleTls { server, client });
+    let closed = Notice::Ended(Reason::LinkLost(LinkFault::Closed));
+    let mut events = Vec::new();
+    for notice in [&closed, &mismatch, &closed, &mismatch] {
+        builder.note(notice, &mut events);
+    }
+    assert_eq!(events.len(), 2);
+    let mut history = History::default();
+    history.ring(0, 1, &[1, 2]);
+    for event in events {
+        history.add(
+            100,
+            &event.kind.name(),
+            serde_json::to_value(event).unwrap(),
+        );
+    }
+    assert_has(
+        &history.text(Source::Qdevice),
+        &["the arbiter is running with -s off"],
+    );
+}
+
+#[test]
+fn restart_lists_only_the_clusters_that_suffered() {
+    let mut history = History::default();
+    let connect_all = |history: &mut History, second, count| {
+        for number in 0..count {
+            let first = history.0.len();
+            history.join(second, 1).join(second, 2);
+            for entry in &mut history.0[first..] {
+                entry.cluster = Some(format!("c{number}"));
+            }
+        }
+    };
+    connect_all(&mut history, 0, 500);
+    history.add(100, "daemon-stopped", json!({}));
+    history.add(102, "daemon-started", json!({"sentence": "Started"}));
+    connect_all(&mut history, 103, 499);
+    let selection = history.select(Source::Qnetd, Query::default());
+    let [Item::Incident(lost), Item::Note(restart)] = &selection.items[..] else {
+        panic!("{} items", selection.items.len());
+    };
+    assert_eq!(lost.cluster, "c499");
+    assert_eq!(restart.sentence, "Started, 2 s after a clean stop");
+    assert_eq!(selection.totals.len(), 500);
+}
+
+#[test]
+fn flapping_link_is_one_account() {
+    let mut history = History::healthy();
+    for second in [100, 200, 300, 400, 500, 3_000] {
+        history
+            .silent(second, 2)
+            .join(second + 20, 2)
+            .was_quorate(second + 20, 2);
+    }
+    let text = history.text(Source::Qnetd);
+    assert_has(
+        &text,
+        &[
+            "occurred 5 times",
+            "healthy again at 08:08:40, after 7 min.",
+        ],
+    );
+    assert_eq!(history.select(Source::Qnetd, DB).totals[0].incidents, 2);
+}
+
+#[test]
+fn restore_is_not_called_a_crash() {
+    let gap = json!({"reason": RESTORED, "since_ms": START + 100_000});
+    let mut history = History::healthy();
+    history
+        .add(500, MISSED, gap)
+        .add(510, "daemon-started", json!({}));
+    history.join(511, 1).join(511, 2);
+    let text = history.text(Source::Qnetd);
+    assert_has(
+        &text,
+        &[
+            "had quorum from 08:01:40 to 08:08:31",
+            "the backup was made",
+        ],
+    );
+    assert!(!text.contains("without a clean stop"), "{text}");
+}
+
+#[test]
+fn clean_stop_of_rc_12_is_planned() {
+    let stop = json!({"node": 2, "reason": "closed", "text": "its daemon has stopped cleanly"});
+    let mut history = History::healthy();
+    history.add(100, "node-disconnected", stop).join(110, 2);
+    assert_eq!(history.select(Source::Qnetd, DB).totals[0].planned_stops, 1);
+}
+
+#[test]
+fn later_stop_does_not_make_an_outage_planned() {
+    let mut history = History::default();
+    history
+        .connect(0, 1, &[1])
+        .connect(0, 2, &[2])
+        .stop_node_2(100);
+    let totals = &history.select(Source::Qnetd, DB).totals[0];
+    assert_eq!((totals.planned_stops, totals.incidents), (0, 1));
+}
+
+#[test]
+fn backups_are_not_part_of_a_cluster() {
+    let mut history = History::healthy();
+    history.add(100, "backup-created", json!({}));
+    history.0.last_mut().unwrap().cluster = None;
+    let count = |query| history.select(Source::Qnetd, query).items.len();
+    assert_eq!([count(DB), count(Query::default())], [0, 1]);
+}
