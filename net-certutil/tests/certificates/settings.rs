@@ -61,6 +61,64 @@ fn commands_follow_the_given_socket() {
     assert!(daemon.child.wait().unwrap().success());
 }
 
+const HISTORY: &str = "/var/lib/corosync-qnetd/state.history";
+
+/// Creates a host whose history has the signing of a certificate for cluster c.
+fn with_history() -> Option<Host> {
+    let host = with_hooks("mkdir -p /var/lib/corosync-qnetd")?;
+    host.run_ok(OURS.server, &["--bundle", "-n", "c"]);
+    Some(host)
+}
+
+#[test]
+fn history_moves_with_the_arbiter() {
+    let Some(original) = with_history() else {
+        return;
+    };
+    original.run_ok(OURS.server, &["--move", FILE]);
+    let host = with_backup_of(&original);
+    let output = host.run_ok(OURS.server, &["--restore", FILE]);
+    assert!(output.contains("Restored the history"), "{output}");
+    host.run_ok(OURS.server, &["--restore", FILE]);
+    let history = host.tool_ok(&["history"]);
+    for text in [
+        "Signed a certificate",
+        "GAP: The earlier events were restored",
+    ] {
+        assert_eq!(history.matches(text).count(), 1, "{history}");
+    }
+}
+
+#[test]
+fn faulty_history_only_causes_warnings() {
+    let Some(original) = with_history() else {
+        return;
+    };
+    original.run_ok(OURS.server, &["--backup", FILE]);
+    let host = with_backup_of(&original);
+    host.run_ok("mkdir", &["-p", HISTORY]);
+    let output = host.run_ok(OURS.server, &["--restore", FILE]);
+    assert!(output.contains("cannot add the history"), "{output}");
+    let script = format!("{} --backup /etc/corosync/next.tar 2>&1", OURS.server);
+    let output = host.run_ok("sh", &["-c", &script]);
+    assert!(output.contains("does not include the history"), "{output}");
+}
+
+#[test]
+fn history_is_left_out_on_a_small_disk() {
+    let Some(host) = with_history() else {
+        return;
+    };
+    let script = format!(
+        "yes \"$(tail -n 1 {HISTORY})\" | head -n 9000 >>{HISTORY}
+         mount -t tmpfs -o size=1m tmpfs /mnt; {} --backup /mnt/a.tar 2>&1; tar -tf /mnt/a.tar",
+        OURS.server
+    );
+    let output = host.run_ok("sh", &["-ec", &script]);
+    assert!(output.contains("does not include the history"), "{output}");
+    assert!(output.contains("\nkey4.db\n"), "{output}");
+}
+
 /// Each command has its own `/etc/default` and its own network.
 #[test]
 fn restores_options_with_a_loopback_address() {

@@ -1,12 +1,14 @@
 //! Format of a backup: a tar archive whose first file has the checksums of the others.
 //!
-//! Backups of 4.0.0-rc.1 have no checksums.
+//! Backups of 4.0.0-rc.1 have no checksums. The history is the last file and has none either, so
+//! that damage to it never prevents the restore of the keys.
 
 use crate::server::database_dir::is_ours;
 use crate::shared::failure::Failure;
 use crate::shared::inventory::date;
 use chrono::{DateTime, Utc};
 use libqdevice::base::{Fingerprint, check_version, shell_word, text_version};
+use libqdevice::report::Moment;
 use openssl::sha::sha256;
 use qdevice_pki::certs::CertError;
 use qdevice_system::problem::Problem;
@@ -55,6 +57,11 @@ impl Backup {
 
     pub const fn files(&self) -> &Files {
         &self.files
+    }
+
+    /// Returns when the backup was made.
+    pub(super) fn made_at(&self) -> Option<Moment> {
+        Some(Moment(self.made_at?.timestamp_millis().try_into().ok()?))
     }
 
     /// Returns a phrase for the backup that says when it was made.
@@ -167,7 +174,9 @@ pub fn write(files: &Files) -> io::Result<Vec<u8>> {
     let mut archive = tar::Builder::new(Vec::new());
     let path = PathBuf::from(CHECKSUMS);
     let sums = checksums(files).into_bytes();
-    for (path, bytes) in [(&path, &sums)].into_iter().chain(files) {
+    let mut all: Vec<_> = [(&path, &sums)].into_iter().chain(files).collect();
+    all.sort_by_key(|(path, _)| *path == Path::new(HISTORY));
+    for (path, bytes) in all {
         let mut header = tar::Header::new_gnu();
         header.set_size(bytes.len() as u64);
         header.set_mode(0o600);
@@ -218,7 +227,14 @@ fn regular_files(archive: &[u8]) -> Option<Files> {
         if entry.header().entry_type().is_file() {
             let mut bytes = Vec::new();
             entry.read_to_end(&mut bytes).ok()?;
-            files.insert(entry.path().ok()?.into_owned(), bytes);
+            let is_cut = end + BLOCK as u64 > archive.len() as u64;
+            let path = entry.path().ok()?.into_owned();
+            // The checksums show whether the other files are complete.
+            let is_last = path == Path::new(HISTORY) && files.contains_key(Path::new(CHECKSUMS));
+            files.insert(path, bytes);
+            if is_cut && is_last {
+                return Some(files);
+            }
         }
     }
     // Two blocks of zeros end an archive. The library does not require them.
@@ -233,7 +249,8 @@ fn checksums(files: &Files) -> String {
     let line = |(path, bytes): (&PathBuf, &Vec<u8>)| {
         format!("{}  {}\n", Fingerprint(sha256(bytes)), path.display())
     };
-    files.iter().map(line).collect()
+    let checked = files.iter().filter(|(path, _)| *path != Path::new(HISTORY));
+    checked.map(line).collect()
 }
 
 /// Programs that compress files, with the first bytes of their output.
@@ -244,11 +261,13 @@ const COMPRESSORS: [(&str, &[u8]); 4] = [
     ("bzip2", b"BZh"),
 ];
 
-/// Maximum size of a backup. Thousands of clusters need a few megabytes.
+/// Maximum size of a backup. Thousands of clusters need a few megabytes, and the history 64 MiB.
 const MAX_SIZE: u64 = 1 << 30;
 
 /// Number of bytes within which the first file of a backup must begin.
 const START: u64 = 1 << 20;
+
+pub(super) const HISTORY: &str = "state.history";
 
 const CHECKSUMS: &str = "SHA256SUMS";
 
@@ -279,6 +298,20 @@ mod tests {
             assert!(is_refused_or_whole(&changed), "changed at {at}");
             changed[at..].fill(0);
             assert!(is_refused_or_whole(&changed), "zeros from {at}");
+        }
+    }
+
+    #[test]
+    fn damaged_history_leaves_the_keys_readable() {
+        let names = ["key4.db", HISTORY, "zz.crt"];
+        let files = Files::from(names.map(|name| (name.into(), name.repeat(400).into())));
+        let mut archive = write(&files).unwrap();
+        let inside = archive.len() - 6 * BLOCK;
+        archive[inside] ^= 1;
+        for length in [archive.len(), inside] {
+            let read = read(SOURCE.as_ref(), &archive[..length]).unwrap();
+            let is_whole = names.map(Path::new).map(|name| read[name] == files[name]);
+            assert_eq!(is_whole, [true, false, true]);
         }
     }
 

@@ -1,8 +1,8 @@
 //! Writes the identity of the server to one file.
 //!
 //! The file is a tar archive with the certificate database, the list of revoked certificates and
-//! the certificates of all clusters and nodes, and the settings (`host_files`). It contains neither
-//! the tokens nor saved votes.
+//! the certificates of all clusters and nodes, the settings (`host_files`) and the history. It
+//! contains neither the tokens nor saved votes.
 
 use crate::server::archive::{self, Backup, Files};
 use crate::server::ca::existing_authority;
@@ -11,6 +11,7 @@ use crate::server::host_files::{self, HostFiles};
 use crate::server::joined::JoinedDir;
 use crate::server::last_backup::LastBackup;
 use crate::server::new_file::{NewFile, create};
+use crate::server::saved_history::Packed;
 use crate::server::site::ArbiterSite;
 use crate::shared::failure::Failure;
 use crate::shared::files::{MAX_SIZE, lock, names_in};
@@ -66,11 +67,11 @@ pub(super) fn replace_backup(site: &ArbiterSite, file: &Path) -> Result<Vec<Stri
 fn save(
     site: &ArbiterSite,
     file: &Path,
-    write: impl FnOnce(&[u8]) -> Result<(), Failure>,
+    write: impl FnMut(&[u8]) -> Result<(), Failure>,
 ) -> Result<Vec<String>, Failure> {
     let record = LastBackup::of(&site.database);
-    let packed = pack(&lock(&site.database)?, site)?;
-    write(&packed.archive)?;
+    let mut packed = pack(&lock(&site.database)?, site)?;
+    packed.write(site, file, write)?;
     record.store(site);
     site.record(EventKind::BackupCreated, None, Some(destination(file)));
     Ok(packed.left_out)
@@ -270,13 +271,13 @@ pub fn relocate(site: &ArbiterSite, file: &Path, out: &mut dyn Write) -> Result<
         // The earlier run may have been killed between two files.
         database_dir::take_out(dir, &disabled).map_err(failed)?;
         stop_server(server, site)?;
-        let packed = pack(&lock(&disabled)?, site)?;
-        write_new(file, out, &packed.archive)?;
+        let mut packed = pack(&lock(&disabled)?, site)?;
+        packed.write(site, file, |archive| write_new(file, out, archive))?;
         return Ok(finish(packed));
     }
     let locked = lock(dir)?;
     // With a damaged database, the server would not start again, neither here nor there.
-    let packed = pack(&locked, site)?;
+    let mut packed = pack(&locked, site)?;
     check_place(file, packed.archive.len())?;
     if !was_running {
         // A server that this program cannot reach may run nevertheless.
@@ -293,7 +294,7 @@ pub fn relocate(site: &ArbiterSite, file: &Path, out: &mut dyn Write) -> Result<
         database_dir::put_in(&disabled, dir).map_err(failed)?;
     }
     let _stopped = stopped?;
-    let Err(failure) = write_new(file, out, &packed.archive) else {
+    let Err(failure) = packed.write(site, file, |archive| write_new(file, out, archive)) else {
         return Ok(finish(packed));
     };
     let state = if file == Path::new("-") {
@@ -308,13 +309,6 @@ pub fn relocate(site: &ArbiterSite, file: &Path, out: &mut dyn Write) -> Result<
     };
     let cause = failure.lines(Side::Server).join("\n");
     Err(Failure::failed(format!("{state}\n{cause}")).exiting_with(failure.exit()))
-}
-
-/// A backup in memory.
-struct Packed {
-    archive: Vec<u8>,
-    /// A warning for each file that it lacks.
-    left_out: Vec<String>,
 }
 
 /// Packs the files of a locked database directory into an archive. Fails if `--restore` would
@@ -338,7 +332,11 @@ fn pack(locked: &LockedDir, site: &ArbiterSite) -> Result<Packed, Failure> {
     }
     left_out.extend(settings.left_out);
     let archive = archive::write(&files).map_err(failed)?;
-    Ok(Packed { archive, left_out })
+    Ok(Packed {
+        files,
+        archive,
+        left_out,
+    })
 }
 
 /// Reads the files to back up. Also returns a warning for each one that is too large for a

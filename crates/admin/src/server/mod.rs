@@ -20,6 +20,7 @@ pub(crate) mod renewal;
 pub mod restore;
 pub mod revocation;
 mod saved_file;
+mod saved_history;
 mod settings_plan;
 pub mod settings_restore;
 pub(crate) mod site;

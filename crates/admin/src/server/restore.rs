@@ -10,6 +10,7 @@ use crate::server::joined::{JoinedDir, linked, make_for};
 use crate::server::last_backup::LastBackup;
 use crate::server::merge::{Merged, merge};
 use crate::server::new_file::create;
+use crate::server::saved_history;
 use crate::server::settings_plan::Existing;
 use crate::server::settings_restore;
 use crate::server::site::ArbiterSite;
@@ -100,7 +101,7 @@ pub fn restore(
             settings_restore::restore(site, &settings, existing)?,
         ))
     };
-    let (restored, report) = match (prepare(), &locked) {
+    let (restored, mut report) = match (prepare(), &locked) {
         (Ok((Present::Same, report)), Some(locked)) => {
             (Restored::Merged(keep_identity(site, &new, locked)?), report)
         }
@@ -115,6 +116,7 @@ pub fn restore(
     if let Restored::Replaced { .. } = restored {
         LastBackup::of(dir).store(site);
     }
+    report.extend(saved_history::restore(site, backup));
     site.record(EventKind::BackupRestored, None, Some(backup.title()));
     Ok((restored, report))
 }

@@ -145,11 +145,11 @@ impl Restore {
         let create_dir = || DirBuilder::new().recursive(true).mode(0o755).create(dir);
         let dir = match kind {
             Kind::Registry => {
-                self.create_state_dir(dir)?;
+                create_state_dir(dir, self.daemon)?;
                 return self.write(kind, file, path, path, self.daemon.0);
             }
             Kind::Connected => {
-                self.create_state_dir(dir)?;
+                create_state_dir(dir, self.daemon)?;
                 return self.expect(file, path);
             }
             // The daemon's user owns the directory above the hooks, and could exchange it
@@ -188,15 +188,6 @@ impl Restore {
              forget CLUSTER once the arbiter is running.",
             names.join(", ")
         ));
-        Ok(())
-    }
-
-    fn create_state_dir(&self, dir: &Path) -> io::Result<()> {
-        let (user, group) = self.daemon;
-        if !dir.exists() {
-            DirBuilder::new().recursive(true).mode(0o750).create(dir)?;
-            chown(dir, Some(user), Some(group))?;
-        }
         Ok(())
     }
 
@@ -262,4 +253,13 @@ impl Restore {
         ));
         Ok(())
     }
+}
+
+/// Creates the directory of the daemon's state for this user and group, unless it exists.
+pub(super) fn create_state_dir(dir: &Path, (user, group): (u32, u32)) -> io::Result<()> {
+    if !dir.exists() {
+        DirBuilder::new().recursive(true).mode(0o750).create(dir)?;
+        chown(dir, Some(user), Some(group))?;
+    }
+    Ok(())
 }
