@@ -216,7 +216,10 @@ async fn finish_alarms(hub: &mut Hub<'_, impl Corosync>, mut ended: Ended) -> En
         hub.close_alarms().await;
         ended = Ended::Unregistered;
     }
-    hub.record_late_stop().await;
+    // systemd sends its signal after a crash of corosync too.
+    if ended != Ended::Failed || hub.is_removed {
+        hub.record_late_stop().await;
+    }
     ended
 }
 

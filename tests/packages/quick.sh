@@ -83,4 +83,4 @@ check "the packages are built" pack
 # The trials of later releases only want the packages.
 [ "${TRIALS:-}" = true ] || check "a machine is installed" small_root
 [ "$failed" = 0 ] || { summary; exit 1; }
-run_trials as_installed downgrades_only_what_is_installed unusual_machines commands_plain commands_proxmox callers_pvecm callers_pvecm_other_server callers_crmsh rebuilt_arbiter aborted_trial isolated_machine
+run_trials as_installed update_and_crash downgrades_only_what_is_installed unusual_machines commands_plain commands_proxmox callers_pvecm callers_pvecm_other_server callers_crmsh rebuilt_arbiter aborted_trial isolated_machine

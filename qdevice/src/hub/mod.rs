@@ -153,10 +153,7 @@ impl<C: Corosync> Hub<'_, C> {
             let wakeup = self.next().await;
             self.stalls.on_step(clock::now());
             let ended = match wakeup {
-                Wakeup::Stopping => {
-                    self.record_stop().await;
-                    self.report_end_of_tls().await
-                }
+                Wakeup::Stopping => self.begin_stop().await,
                 Wakeup::Mail(delivery) => {
                     self.on_delivery(delivery);
                     None

@@ -9,12 +9,31 @@ use libqdevice::client::{
 use qdevice_corosync::{Corosync, CsError, Event as CorosyncEvent};
 use qdevice_system::{clock, proxmox, sbd};
 use std::time::Duration;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout, timeout_at};
 
 /// Time for which a stop waits for cmap, which does not reply during a membership change.
 const LAST_READ_TIME: Duration = Duration::from_millis(500);
 
+/// Time for which a stop waits for the news that corosync has died before it.
+const LAST_NEWS_TIME: Duration = Duration::from_millis(20);
+
 impl<C: Corosync> Hub<'_, C> {
+    /// Handles the signal to stop. systemd also sends it after a crash of corosync, and it can
+    /// overtake the notification of that crash.
+    pub(super) async fn begin_stop(&mut self) -> Option<Ended> {
+        let end = Instant::now() + LAST_NEWS_TIME;
+        while Instant::now() < end {
+            let Ok(event) = timeout_at(end, self.corosync.next_event()).await else {
+                break;
+            };
+            if let Some(ended) = self.on_corosync(event).await {
+                return Some(ended);
+            }
+        }
+        self.record_stop().await;
+        self.report_end_of_tls().await
+    }
+
     pub(super) async fn on_corosync(&mut self, event: CorosyncEvent) -> Option<Ended> {
         self.idle.end();
         let event = match event {

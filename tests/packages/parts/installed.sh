@@ -81,6 +81,36 @@ downgrades_only_what_is_installed() {
     down
 }
 
+# systemd stops the daemon both for an update and after a crash of corosync.
+update_and_crash() {
+    say "The history of an update and of a crash"
+    up history "$small_root" || return
+    check "installs" install_debs "$(ours qnetd)" "$(ours qdevice)"
+    check "the node gets a certificate" enrol
+    # A missing node would make everything one incident.
+    inside sed -zi 's/node {\s*nodeid: 2[^}]*}//' /etc/corosync/corosync.conf
+    check "corosync and the device start" sh_inside 'systemctl restart corosync && systemctl start corosync-qdevice'
+    soon "the node has the vote" is_connected
+    # A failure within five seconds would belong to the start.
+    sleep 7
+    check "the package is updated" install_debs "$(ours qdevice)"
+    soon "the arbiter shows a restart" sh_inside 'corosync-qnetd-tool history | grep "restarted corosync-qdevice"'
+    for name in qnetd qdevice; do
+        soon "$name counts one planned stop" sh_inside "corosync-$name-tool history --json | grep '\"planned_stops\":1'"
+    done
+    sleep 7
+    sh_inside 'systemctl kill -s KILL corosync'
+    soon "the daemon ends with corosync" fails inside pgrep -f /usr/sbin/corosync-qdevice
+    soon "both start again" sh_inside 'systemctl start corosync corosync-qdevice'
+    soon "the node reports an unplanned restart" sh_inside \
+        'corosync-qdevice-tool history --events | grep "had not recorded a clean stop"'
+    soon "the node has the vote" is_connected
+    for name in qnetd qdevice; do
+        check "$name counts no further one" sh_inside "corosync-$name-tool history --json | grep '\"planned_stops\":1'"
+    done
+    down
+}
+
 # The watchdog of the unit would take a minute.
 hung_node() {
     local pid
