@@ -153,10 +153,7 @@ impl<C: Corosync> Hub<'_, C> {
             let wakeup = self.next().await;
             self.stalls.on_step(clock::now());
             let ended = match wakeup {
-                Wakeup::Stopping => {
-                    self.record_stop().await;
-                    self.report_end_of_tls().await
-                }
+                Wakeup::Stopping => self.begin_stop().await,
                 Wakeup::Mail(delivery) => {
                     self.on_delivery(delivery);
                     None
@@ -193,7 +190,7 @@ impl<C: Corosync> Hub<'_, C> {
                 Wakeup::Link(server, event) => self.handle_for(server, Event::Link(event)).await,
                 Wakeup::Request(Incoming::Request(request)) => self.on_request(request).await,
                 Wakeup::Request(Incoming::Event(event)) => {
-                    self.event_publisher.publish_one(event);
+                    self.event_publisher.publish_one(*event);
                     None
                 }
                 // Used by the next connection.
