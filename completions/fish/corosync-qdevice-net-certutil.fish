@@ -2,6 +2,9 @@
 complete -c corosync-qdevice-net-certutil -l join -d 'Join using a token (- for standard input)' -r -f
 complete -c corosync-qdevice-net-certutil -s c -d 'File to import (with -i, -M and -m)' -r -F
 complete -c corosync-qdevice-net-certutil -s n -d 'Name of the cluster' -r -f
+complete -c corosync-qdevice-net-certutil -s k -d 'Type of new keys: rsa, ec or mldsa' -r -f
+complete -c corosync-qdevice-net-certutil -s g -d 'Size of RSA keys in bits. Default: 3072' -r -f
+complete -c corosync-qdevice-net-certutil -s q -d 'Curve or ML-DSA set, such as nistp384 or ml-dsa-65' -r -f
 complete -c corosync-qdevice-net-certutil -l key-type -d 'New keys: p256 (default), rsa2048, rsa3072, rsa4096' -r -f -a "p256\t''
 rsa2048\t''
 rsa3072\t''

@@ -9,12 +9,18 @@ complete -c corosync-qnetd-certutil -l move -d 'Back up the identity and stop pe
 complete -c corosync-qnetd-certutil -s c -d 'Request to sign' -r -F
 complete -c corosync-qnetd-certutil -s n -d 'Name of the cluster' -r -f -a "(_corosync_qnetd_certutil_clusters)"
 complete -c corosync-qnetd-certutil -l days -d 'Lifetime (with -s). Default: 100 years' -r -f
-complete -c corosync-qnetd-certutil -l key-type -d 'Both keys of -i: p256, rsa2048, rsa3072, rsa4096' -r -f -a "p256\t''
+complete -c corosync-qnetd-certutil -s C -d 'CA to create, or to sign with. Default: QNet CA' -r -f
+complete -c corosync-qnetd-certutil -s S -d 'Arbiter\'s new certificate. Default: QNetd Cert' -r -f
+complete -c corosync-qnetd-certutil -s k -d 'Type of new keys: rsa, ec or mldsa' -r -f
+complete -c corosync-qnetd-certutil -s g -d 'Size of RSA keys in bits. Default: 3072' -r -f
+complete -c corosync-qnetd-certutil -s q -d 'Curve or ML-DSA set, such as nistp384 or ml-dsa-65' -r -f
+complete -c corosync-qnetd-certutil -l key-type -d 'Both new keys: p256, rsa2048, rsa3072, rsa4096' -r -f -a "p256\t''
 rsa2048\t''
 rsa3072\t''
 rsa4096\t''"
 complete -c corosync-qnetd-certutil -l database -d 'Use the database in this directory' -r -f
 complete -c corosync-qnetd-certutil -s i -d 'Create the CA and the arbiter\'s certificate'
+complete -c corosync-qnetd-certutil -s I -d 'Add another CA and certificate (with -C and -S)'
 complete -c corosync-qnetd-certutil -s s -d 'Sign a cluster\'s request (with -c and -n)'
 complete -c corosync-qnetd-certutil -l bundle -d 'Print text to paste on nodes to enrol them (with -n)'
 complete -c corosync-qnetd-certutil -s G -d 'Do not make new files group-writable'

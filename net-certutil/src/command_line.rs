@@ -5,8 +5,9 @@ use crate::slips::check_slips;
 use clap::Command;
 use qdevice_admin::shared::failure::Deferred;
 use qdevice_admin::shared::failure::Failure;
+use qdevice_admin::shared::key_choice::KeyChoice;
 use qdevice_admin::shared::option_values::{Parser, check_value, cluster_name, directory, parse};
-use qdevice_pki::certs::{CertifiedName, JoinToken};
+use qdevice_pki::certs::{CertifiedName, JoinToken, KeyKind, Side};
 use qdevice_system::Format;
 use qdevice_system::options::{BadOption, Given, parse_with_operands, unexpected};
 use qdevice_system::{help, version};
@@ -58,6 +59,11 @@ impl Options {
 
     pub(crate) fn cluster(&self) -> Deferred<CertifiedName> {
         cluster_name(self.value(&["-n"]).unwrap_or_default())
+    }
+
+    /// Returns the kind of new keys, if the options or the options file on `side` choose one.
+    pub(crate) fn key_kind(&self, side: Side) -> Result<Option<KeyKind>, Failure> {
+        KeyChoice::of_host(side).with_options(&self.given)?.kind()
     }
 
     pub(crate) fn format(&self) -> Format {
@@ -190,7 +196,7 @@ mod tests {
     use crate::quick_start::QuickStartOptions;
     use crate::server_operation::ServerOperation;
     use crate::{node_command, server_command};
-    use qdevice_pki::certs::Side;
+    use qdevice_pki::certs::MlDsa;
 
     fn parse<Operation>(
         program: &Command,
@@ -294,6 +300,49 @@ mod tests {
     }
 
     #[test]
+    fn last_key_option_wins() {
+        let kind = |options: &str| {
+            let line = format!("-r -n c {options}");
+            match node(&line.split(' ').collect::<Vec<_>>()) {
+                Ok(Invocation::Run {
+                    operation: NodeOperation::Request(_, kind),
+                    ..
+                }) => Ok(kind),
+                Ok(other) => panic!("{other:?}"),
+                Err(failure) => Err(failure.lines(Side::Node).concat()),
+            }
+        };
+        for (options, expected) in [
+            ("-g 4096", KeyKind::Rsa(4096)),
+            ("-k rsa", KeyKind::Rsa(3072)),
+            ("-k ec -q secp384r1", KeyKind::P384),
+            (
+                "-k mldsa -q ml-dsa-87 -g 4096",
+                KeyKind::MlDsa(MlDsa::Set87),
+            ),
+            ("-k ec -q nistp521 --key-type rsa2048", KeyKind::Rsa(2048)),
+            ("-g 4096 --key-type p256", KeyKind::P256),
+            ("--key-type p256 -q nistp521", KeyKind::P521),
+        ] {
+            assert_eq!(kind(options), Ok(expected), "{options}");
+        }
+        for (options, words) in [
+            (
+                "-g 1024",
+                "\"1024\" of -g: an RSA key must have 2048 to 8192 bits",
+            ),
+            ("-k dsa", "use rsa, ec or mldsa"),
+            ("-q nistp384", "needs the key type"),
+            ("-k ec -g 384", "the curve (-q) sets the size"),
+            ("-k ec -q nistp192", "use nistp256"),
+            ("-k mldsa", "add -q with ml-dsa-44"),
+        ] {
+            let text = kind(options).unwrap_err();
+            assert!(text.contains(words), "{options}: {text}");
+        }
+    }
+
+    #[test]
     fn token_can_have_blanks() {
         let Ok(Invocation::Run { operation, .. }) = node(&["--join", "h/ab", "cd", "--renew"])
         else {
@@ -307,7 +356,7 @@ mod tests {
         for (args, expected) in [
             (
                 &["-s", "--key-type", "p256"][..],
-                "Option --key-type is only valid with -i",
+                "Option --key-type is only valid with -i and -I",
             ),
             (
                 &["-i", "--days", "1"],

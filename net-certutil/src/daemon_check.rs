@@ -22,9 +22,10 @@ pub(crate) fn check_database(
     let concerns_daemon = match operation {
         ServerOperation::Move(_) | ServerOperation::Backup(_) | ServerOperation::Restore(_) => true,
         // Their output shows the database, or a node fails with their result.
-        ServerOperation::Init(_) | ServerOperation::Sign { .. } | ServerOperation::Bundle(_) => {
-            false
-        }
+        ServerOperation::Init(_)
+        | ServerOperation::Add(_)
+        | ServerOperation::Sign { .. }
+        | ServerOperation::Bundle(_) => false,
     };
     if !concerns_daemon {
         return Ok(());

@@ -35,9 +35,9 @@ use std::io::ErrorKind;
 /// Runs `corosync-qnetd-certutil`. `args` excludes the program name. Returns the exit status.
 pub fn qnetd_certutil(env: &mut Env<'_>, args: &[OsString]) -> u8 {
     // Only corosync-qnetd uses this option.
-    if let [option, database] = args {
+    if let [option, database, nicknames @ ..] = args {
         if option == "--answer-join" {
-            return server::answer_join::run(database);
+            return server::answer_join::run(database, nicknames);
         }
     }
     let usage = usage::server(&env.program);
@@ -56,12 +56,14 @@ fn on_server(env: &mut Env<'_>, operation: ServerOperation) -> Result<u8, Failur
     let site = &ArbiterSite::usual().with_database(env.database(Side::Server));
     daemon_check::check_database(env, site, &operation)?;
     match operation {
-        ServerOperation::Init(options) => server::ca::init(env, options),
+        ServerOperation::Init(options) => server::ca::init(env, &options),
+        ServerOperation::Add(options) => server::ca::add(env, &options),
         ServerOperation::Sign {
             request,
             cluster,
             days,
-        } => server::ca::sign(env, site, &request, cluster, days),
+            authority,
+        } => server::ca::sign(env, site, &request, cluster, days, authority.as_deref()),
         ServerOperation::Bundle(cluster) => server::bundle::print(env, site, cluster?),
         ServerOperation::Backup(file) => long_options::backup(env, site, &file),
         ServerOperation::Restore(file) => long_options::restore(env, site, &file),
@@ -252,7 +254,7 @@ mod tests {
             for args in [&[][..], &["-h"], &["-h", "-x"], &["-n", "c"]] {
                 let (exit, out, err) = etc.call(side, args);
                 assert_eq!((exit, &*err), (0, ""));
-                assert!(out.starts_with("PROGRAM: [-i|"), "{out}");
+                assert!(out.starts_with("PROGRAM: [-"), "{out}");
             }
             let run = |args: &[&str]| etc.call(side, args);
             let failure = |exit, text: &str| (exit, String::new(), format!("{text}\n"));

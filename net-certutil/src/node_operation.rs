@@ -4,8 +4,8 @@ use crate::command_line::Options;
 use crate::quick_start::QuickStartOptions;
 use qdevice_admin::node::join::JoinOptions;
 use qdevice_admin::shared::failure::{Deferred, Failure};
-use qdevice_admin::shared::option_values::{Existing, key_kind, only_with};
-use qdevice_pki::certs::{CertifiedName, KeyKind};
+use qdevice_admin::shared::option_values::{Existing, only_with};
+use qdevice_pki::certs::{CertifiedName, KeyKind, Side};
 use qdevice_system::Format;
 use std::ffi::OsString;
 use std::path::PathBuf;
@@ -35,23 +35,24 @@ impl NodeOperation {
         };
         check_misplaced(name, &options)?;
         let existing = Existing::replace_if(options.has("--replace"));
-        let kind = options.parsed("--key-type", key_kind)?.unwrap_or_default();
+        let kind = || options.key_kind(Side::Node).map(Option::unwrap_or_default);
         let value = |option| options.value(&[option]).map(OsString::from);
         Ok(match name {
             "-i" => Self::Init(options.file(), existing),
-            "-r" => Self::Request(options.cluster(), kind),
+            "-r" => Self::Request(options.cluster(), kind()?),
             "-M" => Self::ImportSigned(options.file()),
             "-m" => Self::ImportBundle(options.file()),
             "-Q" => Self::QuickStart(QuickStartOptions {
                 cluster: options.cluster(),
                 shell: value("-S").unwrap_or_else(|| "ssh".into()),
                 copy: value("-C").unwrap_or_else(|| "scp".into()),
+                has_key_options: KEY_LETTERS.iter().any(|letter| options.has(letter)),
                 hosts: options.hosts,
                 existing,
             }),
             "--list" => Self::List(options.format()),
             "--check" => Self::Check(options.format()),
-            "--renew" => Self::Renew(value("-n"), kind),
+            "--renew" => Self::Renew(value("-n"), kind()?),
             "--join" => Self::Join(JoinOptions {
                 token: value("--join").unwrap_or_default(),
                 certificate: Existing::replace_if(options.has("--renew")),
@@ -69,5 +70,13 @@ fn check_misplaced(name: &str, options: &Options) -> Result<(), Failure> {
     check("--replace", ["-i", "-Q"], "-i and -Q")?;
     check("--json", ["--list", "--check"], "--list and --check")?;
     let makers_of_keys = "-r, and with --renew without --join";
+    // The operations of the scripts ignore letters that they do not use.
+    if name.starts_with("--") {
+        for letter in KEY_LETTERS {
+            check(letter, ["-r", "--renew"], makers_of_keys)?;
+        }
+    }
     check("--key-type", ["-r", "--renew"], makers_of_keys)
 }
+
+const KEY_LETTERS: [&str; 3] = ["-g", "-k", "-q"];

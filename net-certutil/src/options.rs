@@ -12,6 +12,7 @@ pub fn server_command() -> Command {
         .after_help(SERVER_EXAMPLES)
         .next_help_heading(OPERATIONS)
         .arg(flag("i", "Create the CA and the arbiter's certificate"))
+        .arg(flag("I", "Add another CA and certificate (with -C and -S)"))
         .arg(flag("s", "Sign a cluster's request (with -c and -n)"))
         .arg(word(
             "bundle",
@@ -40,10 +41,22 @@ pub fn server_command() -> Command {
             "days",
             "Lifetime (with -s). Default: 100 years",
         ))
+        .arg(valued(
+            "C",
+            "ca_nickname",
+            "CA to create, or to sign with. Default: QNet CA",
+        ))
+        .arg(valued(
+            "S",
+            "serv_nickname",
+            "Arbiter's new certificate. Default: QNetd Cert",
+        ))
+        .next_help_heading("Keys")
+        .args(key_options())
         .arg(valued_word(
             "key-type",
             "type",
-            "Both keys of -i: p256, rsa2048, rsa3072, rsa4096",
+            "Both new keys: p256, rsa2048, rsa3072, rsa4096",
         ))
         .next_help_heading("Database")
         .arg(valued_word("database", "directory", DATABASE))
@@ -88,6 +101,8 @@ pub fn node_command() -> Command {
             "File to import (with -i, -M and -m)",
         ))
         .arg(valued("n", "cluster_name", "Name of the cluster"))
+        .next_help_heading("Keys")
+        .args(key_options())
         .arg(valued_word(
             "key-type",
             "type",
@@ -106,6 +121,18 @@ pub fn node_command() -> Command {
         .arg(word("json", "Print JSON (with --list and --check)"))
         .next_help_heading("Help")
         .args(help_options())
+}
+
+fn key_options() -> [Arg; 3] {
+    [
+        valued("k", "keytype", "Type of new keys: rsa, ec or mldsa"),
+        valued("g", "keysize", "Size of RSA keys in bits. Default: 3072"),
+        valued(
+            "q",
+            "paramset",
+            "Curve or ML-DSA set, such as nistp384 or ml-dsa-65",
+        ),
+    ]
 }
 
 /// Returns the declaration of an option.

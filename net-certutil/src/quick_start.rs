@@ -30,6 +30,8 @@ pub(crate) struct QuickStartOptions {
     /// Remote copy command.
     pub(crate) copy: OsString,
     pub(crate) existing: Existing,
+    /// Whether `-g`, `-k` or `-q` is given. As in the original script, they have no effect.
+    pub(crate) has_key_options: bool,
 }
 
 /// Runs the quick start.
@@ -43,6 +45,12 @@ pub(crate) fn run(env: &mut Env<'_>, options: QuickStartOptions) -> Result<(), F
     let Some((first, others)) = nodes.split_first() else {
         return Err(Failure::usage("No nodes provided."));
     };
+    if options.has_key_options {
+        env.print_error(
+            "Warning: -Q ignores -g, -k and -q. To choose the keys, set the variables in the \
+             options files of the hosts, as described in corosync-qdevice-net-certutil(8)",
+        );
+    }
     let database_option = match &env.database {
         Some((_, dir)) => format!(" --database {}", path(dir)),
         None => String::new(),

@@ -27,6 +27,8 @@ use tokio::time::timeout;
 pub(crate) struct Joins {
     /// Directory of the certificate database.
     database: PathBuf,
+    /// Nicknames of the server's certificates.
+    nicknames: Vec<String>,
     pool: HandshakePool,
     permits: Arc<Semaphore>,
     notices: mpsc::Sender<Notice>,
@@ -36,11 +38,13 @@ impl Joins {
     /// Creates the handler for joining nodes. It sends the results to `notices`.
     pub(crate) fn new(
         database: PathBuf,
+        nicknames: Vec<String>,
         pool: HandshakePool,
         notices: mpsc::Sender<Notice>,
     ) -> Arc<Self> {
         Arc::new(Self {
             database,
+            nicknames,
             pool,
             permits: Arc::new(Semaphore::new(MAX_JOINS)),
             notices,
@@ -113,6 +117,7 @@ impl Joins {
         command
             .arg("--answer-join")
             .arg(&self.database)
+            .args(&self.nicknames)
             .current_dir("/")
             .env_clear()
             .stdin(OwnedFd::from(stream))

@@ -1,10 +1,7 @@
 use crate::handshakes::HandshakePool;
-use chrono::Utc;
 use libqdevice::base::{Fingerprint, TlsSupport};
 use libqdevice::report::Certificate;
-use qdevice_pki::certs::{
-    CertError, DenyList, Identity, Side, issued_by, key_number, read_deny_list,
-};
+use qdevice_pki::certs::{CertError, DenyList, Offer, read_deny_list};
 use qdevice_pki::tls::{
     Acceptor, Certificates, ClientCertificate, Lifetime, Loaded, warn_without_trust,
 };
@@ -20,8 +17,8 @@ pub(crate) struct Keys {
     pub(crate) acceptor: Acceptor,
     /// Certificates on the deny list, and those of connected clients that are revoked otherwise.
     pub(crate) revoked: BTreeSet<Fingerprint>,
-    /// Number derived from the key of the CA, by which the nodes recognise this server. All
-    /// arbiters with the same database have the same one.
+    /// Number derived from the key of the oldest CA, by which the nodes recognise this server.
+    /// All arbiters with the same database have the same one.
     pub(crate) identity: Option<u64>,
     /// Certificates in use, for the status.
     pub(crate) certificates: Vec<Certificate>,
@@ -31,7 +28,7 @@ pub(crate) struct Keys {
 #[derive(Debug)]
 pub(crate) struct KeySource {
     pub(crate) dir: PathBuf,
-    nickname: String,
+    nicknames: Vec<String>,
     ask: ClientCertificate,
     /// Keys that were loaded last, with only the deny list in [`Keys::revoked`].
     last: Mutex<Option<Keys>>,
@@ -50,7 +47,7 @@ impl KeySource {
         };
         Some(Self {
             dir: cli.settings.nss_db_dir.clone().into(),
-            nickname: cli.settings.cert_nickname.clone(),
+            nicknames: cli.settings.cert_nickname.all().to_vec(),
             ask,
             last: Mutex::default(),
         })
@@ -96,30 +93,27 @@ impl KeySource {
     }
 
     fn load_all(&self, revoked: &BTreeSet<Fingerprint>) -> Result<Loaded<Keys>, CertError> {
-        let identity = Identity::load(&self.dir, &self.nickname, Side::Server, Utc::now())?;
+        let offer = Offer::load(&self.dir, &self.nicknames)?;
         let denied = self.deny_list(revoked)?;
-        let own = identity.own?;
-        warn_without_trust(identity.anchor_source, &self.dir);
-        if identity.anchors.is_empty() && self.ask == ClientCertificate::Required {
+        let preferred = offer.preferred();
+        warn_without_trust(preferred.anchor_source, &self.dir);
+        if preferred.anchors.is_empty() && self.ask == ClientCertificate::Required {
             return Err(CertError::NoClientAnchor {
                 dir: self.dir.clone(),
             });
         }
-        let issuer = identity.anchors.own_issuers().first();
-        let is_self_signed = issued_by(&own.certificate, &own.certificate);
-        let issuer = issuer
-            .map(|issuer| &issuer.certificate)
-            .or(is_self_signed.then_some(&own.certificate));
-        let server_identity = issuer.and_then(|issuer| key_number(issuer).ok());
-        let lifetimes = Lifetime::in_use(&identity.anchors, Some(&own), Side::Server);
-        let certificates = lifetimes.iter().filter_map(Lifetime::report).collect();
+        for sentence in [offer.unused(), offer.unusable_authorities()].concat() {
+            tell!(Warning, "{sentence}");
+        }
+        let lifetimes = Lifetime::of_server(&offer);
+        let certificates = reports(&lifetimes);
         let revoked = denied.fingerprints().clone();
-        let acceptor = Acceptor::new(&own, &identity.anchors, denied, self.ask)?;
+        let acceptor = Acceptor::offering(&offer, denied, self.ask)?;
         Ok(Loaded {
             value: Keys {
                 acceptor,
                 revoked,
-                identity: server_identity,
+                identity: offer.identity(),
                 certificates,
             },
             certificates: Certificates::New(lifetimes),
@@ -138,6 +132,19 @@ impl KeySource {
         }
         Ok(denied)
     }
+}
+
+/// Returns one report per subject, because that is the label of the metrics. All certificates of a
+/// server have the same subject, so the one that expires first stands for them.
+fn reports(lifetimes: &[Lifetime]) -> Vec<Certificate> {
+    let mut reports: Vec<Certificate> = Vec::new();
+    for new in lifetimes.iter().filter_map(Lifetime::report) {
+        match reports.iter_mut().find(|old| old.subject == new.subject) {
+            Some(old) => old.not_after_ms = old.not_after_ms.min(new.not_after_ms),
+            None => reports.push(new),
+        }
+    }
+    reports
 }
 
 /// The hub's TLS state.
@@ -159,7 +166,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let source = KeySource {
             dir: dir.path().to_owned(),
-            nickname: String::new(),
+            nicknames: Vec::new(),
             ask: ClientCertificate::Required,
             last: Mutex::default(),
         };

@@ -178,7 +178,8 @@ fn serve(cli: &Cli, readiness: &mut Option<Readiness>) -> Result<(), Fatal> {
         {
             let follower = follower.follow(certificate_events);
             renewed_keys = Some(follower.map_err(crit("Can't handle signals"))?);
-            joins = Some(Joins::new(dir, handshakes.clone(), join_results));
+            let nicknames = settings.cert_nickname.all().to_vec();
+            joins = Some(Joins::new(dir, nicknames, handshakes.clone(), join_results));
             tls = Some(Tls { keys, handshakes });
         }
         let (id, memory) = state::load(settings, identity, state_file.clone());

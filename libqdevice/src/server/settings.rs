@@ -1,5 +1,5 @@
 use crate::base::{Handover, KeepActivePartition, Millis};
-use crate::settings::{Coefficient, Group, Umask, settings};
+use crate::settings::{Coefficient, Group, Texts, Umask, settings};
 
 settings! {
     /// Advanced settings of the server: `corosync-qnetd -S name=value`.
@@ -32,8 +32,10 @@ settings! {
         max_buffered_size: u64 = 268_435_456, 1_048_576..=LLONG_MAX;
         /// Directory of the NSS database.
         nss_db_dir: String = "/etc/corosync/qnetd/nssdb".into();
-        /// Nickname of the arbiter's certificate in the NSS database.
-        cert_nickname: String = "QNetd Cert".into();
+        /// Nickname of the arbiter's certificate in the NSS database. The setting can be given up
+        /// to 16 times, with the preferred certificate first. A node gets the first certificate
+        /// whose type of key it supports, and must trust the CA that has issued it.
+        cert_nickname: Texts = Texts::by_default("QNetd Cert"), 16;
         /// Shortest heartbeat interval a client may request, in milliseconds.
         heartbeat_interval_min: Millis = Millis(1000), 1..=u32::MAX;
         /// Longest heartbeat interval a client may request, in milliseconds.
@@ -100,7 +102,19 @@ mod tests {
             let mut settings = QnetdSettings::default();
             let shown = (spec.show)(&settings);
             assert_eq!((spec.set)(&mut settings, &shown), Some(()), "{}", spec.name);
-            assert_eq!(settings, QnetdSettings::default(), "{}", spec.name);
+            assert_eq!((spec.show)(&settings), shown, "{}", spec.name);
+        }
+    }
+
+    #[test]
+    fn nicknames_replace_the_default_and_add_up() {
+        let mut settings = QnetdSettings::default();
+        assert_eq!(settings.cert_nickname.all(), ["QNetd Cert"]);
+        settings.apply("cert_nickname=a,cert_nickname=b").unwrap();
+        settings.apply("cert_nickname=QNetd Cert").unwrap();
+        assert_eq!(settings.cert_nickname.all(), ["a", "b", "QNetd Cert"]);
+        for count in 4..=17 {
+            assert_eq!(settings.apply("cert_nickname=c").is_ok(), count <= 16);
         }
     }
 

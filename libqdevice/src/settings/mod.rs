@@ -10,4 +10,4 @@ mod value;
 pub use list::split;
 pub(crate) use table::settings;
 pub use table::{Deprecated, Settings, SettingsError, Spec};
-pub use value::{Choice, Coefficient, Group, Umask, Value, bool_word, number};
+pub use value::{Choice, Coefficient, Group, Texts, Umask, Value, bool_word, number};

@@ -106,8 +106,7 @@ macro_rules! settings {
                     },
                     set: |settings, text| {
                         let limits = $crate::settings::settings!(@limits $($limits)?);
-                        settings.$field = $crate::settings::Value::parse(text, &limits)?;
-                        Some(())
+                        $crate::settings::Value::update(&mut settings.$field, text, &limits)
                     },
                     show: |settings| $crate::settings::Value::show(&settings.$field),
                 },

@@ -10,6 +10,12 @@ pub trait Value: Sized {
     /// Parses a value. `None` if it is invalid or outside the limits.
     fn parse(text: &str, limits: &Self::Limits) -> Option<Self>;
 
+    /// Applies one occurrence of the setting. Most values are replaced by it.
+    fn update(&mut self, text: &str, limits: &Self::Limits) -> Option<()> {
+        *self = Self::parse(text, limits)?;
+        Some(())
+    }
+
     /// Returns the value in the form that `parse` accepts.
     fn show(&self) -> String;
 
@@ -94,6 +100,60 @@ impl Value for Option<Millis> {
 
     fn values(limits: &Self::Limits) -> String {
         format!("{}, or auto", Millis::values(limits))
+    }
+}
+
+/// Setting that can be repeated. Its first occurrence replaces the default, and each further one
+/// adds a text.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub struct Texts {
+    texts: Vec<String>,
+    is_default: bool,
+}
+
+impl Texts {
+    /// Creates the value of a setting that has not been given.
+    pub fn by_default(text: &str) -> Self {
+        Self {
+            texts: vec![text.to_owned()],
+            is_default: true,
+        }
+    }
+
+    /// Returns the texts in the order of the command line. There is at least one.
+    pub fn all(&self) -> &[String] {
+        &self.texts
+    }
+}
+
+impl Value for Texts {
+    /// Maximum number of occurrences.
+    type Limits = usize;
+
+    fn parse(text: &str, _: &usize) -> Option<Self> {
+        Some(Self {
+            texts: vec![text.to_owned()],
+            is_default: false,
+        })
+    }
+
+    fn update(&mut self, text: &str, most: &usize) -> Option<()> {
+        if self.is_default {
+            *self = Self::parse(text, most)?;
+        } else if self.texts.len() < *most {
+            self.texts.push(text.to_owned());
+        } else {
+            return None;
+        }
+        Some(())
+    }
+
+    fn show(&self) -> String {
+        self.texts.join(", ")
+    }
+
+    fn values(_: &usize) -> String {
+        String::new()
     }
 }
 

@@ -2,6 +2,7 @@
 
 use crate::host::{Host, OURS, RunResult};
 use qdevice_system::corosync_conf::CorosyncConf;
+use std::io;
 use std::net::SocketAddr;
 use std::path::Path;
 use std::time::Duration;
@@ -30,15 +31,20 @@ impl Arbiter {
     }
 
     pub(crate) fn start_on(host: Host, program: &Path, tls: &str) -> Self {
+        Self::try_start(host, program, &["-s", tls]).unwrap()
+    }
+
+    /// Starts a server with these options. The error contains its log.
+    pub(crate) fn try_start(host: Host, program: &Path, options: &[&str]) -> io::Result<Self> {
         let address = free_address().unwrap();
         let (ip, port) = (address.ip().to_string(), address.port().to_string());
-        let args = ["-s", tls, "-l", &ip, "-p", &port];
+        let args = [options, &["-l", &ip, "-p", &port]].concat();
         let command = host.command(program.to_str().unwrap(), &args);
-        Self {
-            daemon: Daemon::start(command, host.etc()).unwrap(),
+        Ok(Self {
+            daemon: Daemon::start(command, host.etc())?,
             host,
             address,
-        }
+        })
     }
 
     /// Creates a token and returns it.

@@ -69,14 +69,13 @@ fn usage_keeps_synopsis_and_exit_status() {
     let (Some(theirs), Some(ours)) = (Host::with_scripts(), Host::with_scripts()) else {
         return;
     };
-    let synopsis = |result: RunResult| {
-        // Older scripts lack these two options.
-        let out = result.out.replace(" [-S ssh_command] [-C scp_command]", "");
-        (
-            result.exit,
-            out.lines().next().map(str::to_owned),
-            result.err,
-        )
+    // Older scripts have fewer options, in another order. That of a node also lists a `-s` that it
+    // lacks.
+    let letters = |result: &RunResult| -> Vec<char> {
+        let synopsis = result.out.lines().next().unwrap().replace("|-s|", "|");
+        assert!(synopsis.starts_with("PROGRAM: [-"), "{synopsis}");
+        let options = synopsis.split('-').skip(1);
+        options.filter_map(|option| option.chars().next()).collect()
     };
     let calls: [(Pick, &[&str]); 10] = [
         (server, &[]),
@@ -94,7 +93,16 @@ fn usage_keeps_synopsis_and_exit_status() {
         let expected = theirs.run(pick(SCRIPTS), args);
         let result = ours.run(pick(OURS), args);
         assert!(result.out.contains("--help"), "{args:?}: {result:?}");
-        assert_eq!(synopsis(result), synopsis(expected), "{args:?}");
+        let known = letters(&result);
+        assert!(
+            letters(&expected).iter().all(|it| known.contains(it)),
+            "{args:?}: {known:?}"
+        );
+        assert_eq!(
+            (result.exit, result.err),
+            (expected.exit, expected.err),
+            "{args:?}"
+        );
         assert_same_files(&theirs, &ours, args);
     }
 }

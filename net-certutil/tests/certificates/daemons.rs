@@ -14,14 +14,14 @@ use test_support::servers;
 ///
 /// The daemons do not report when they are ready. So the script calls their tools repeatedly, for
 /// up to a minute.
-const NODE: &str = r"
+const NODE: &str = r#"
 mount --make-rprivate / && ip link set lo up || exit 9
 for dir in /run /var/lib/corosync /var/log/corosync; do mount -t tmpfs none $dir || exit 9; done
 mkdir -p /run/corosync-qdevice /run/corosync-qnetd
 soon() { for _ in $(seq 600); do eval $1 && return; sleep 0.1; done; return 1; }
 : > /etc/corosync/log
 corosync -f >> /etc/corosync/log 2>&1 &
-$QNETD -f -s req >> /etc/corosync/log 2>&1 &
+$QNETD -f -s req ${SETTINGS:+-S "$SETTINGS"} >> /etc/corosync/log 2>&1 &
 soon 'corosync-qnetd-tool -s > /dev/null 2>&1' || exit 8
 soon 'corosync-quorumtool -s > /dev/null 2>&1; [ $? != 1 ]' || exit 7
 $QDEVICE -f >> /etc/corosync/log 2>&1 &
@@ -29,7 +29,7 @@ qdevice=$!
 soon 'corosync-qdevice-tool -s 2>/dev/null | grep -q Connected$' || exit 6
 corosync-qdevice-tool -sv
 corosync-qnetd-tool -lv
-";
+"#;
 
 /// Shell script that makes the node reload its certificates twice: on SIGHUP, and after the
 /// database has changed.
@@ -99,7 +99,7 @@ pub(crate) enum Daemons {
 }
 
 /// Creates a host and enrols a cluster on it with these programs and RSA keys.
-fn enrolled(server: Programs, node: Programs) -> Option<Host> {
+pub(crate) fn enrolled(server: Programs, node: Programs) -> Option<Host> {
     enrolled_with_key(server, node, "rsa2048")
 }
 
@@ -116,6 +116,11 @@ fn enrolled_with_key(server: Programs, node: Programs, key_type: &str) -> Option
 /// Runs the daemons. Checks with their tools that the server has verified the client certificate.
 pub(crate) fn assert_connected(host: &Host, daemons: Daemons) {
     run_daemons(host, daemons, "", "");
+}
+
+/// Like [`assert_connected`], with these `-S` settings for the server.
+pub(crate) fn assert_connected_with(host: &Host, daemons: Daemons, settings: &str) {
+    run_daemons(host, daemons, &format!("SETTINGS='{settings}'"), "");
 }
 
 /// Runs the daemons and then `script`. Returns the output of the daemons' tools and of `script`.

@@ -61,7 +61,10 @@ fn with_fast_key<'a>(program: &str, args: &[&'a str]) -> Vec<&'a str> {
         Some(&("-r" | "--renew")) => program == OURS.node,
         _ => false,
     };
-    if creates_key && !args.contains(&"--key-type") {
+    let is_chosen = ["--key-type", "-k", "-g"]
+        .iter()
+        .any(|it| args.contains(it));
+    if creates_key && !is_chosen {
         args.splice(1..1, ["--key-type", "p256"]);
     }
     args

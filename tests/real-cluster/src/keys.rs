@@ -33,8 +33,8 @@ impl fmt::Display for CertificateSource {
         match self {
             Self::Programs(Side::Ours) => f.write_str("certificates of our programs"),
             Self::Programs(Side::C) => f.write_str("certificates of the C scripts"),
-            Self::Library(KeyKind::P256) => f.write_str("P-256 certificates of ours"),
             Self::Library(KeyKind::Rsa(bits)) => write!(f, "RSA-{bits} certificates of ours"),
+            Self::Library(kind) => write!(f, "{kind} certificates of ours"),
         }
     }
 }

@@ -6,13 +6,14 @@ use crate::node::probe::{Outcome, Target, probe};
 use crate::shared::env::Env;
 use crate::shared::failure::Failure;
 use crate::shared::join_link::{Link, SignMe, Signed, Terms, Welcome, run_to_end};
+use crate::shared::key_choice::KeyChoice;
 use libqdevice::base::{ClusterName, Millis, host_text, shell_word, unhex};
 use libqdevice::wire::{Hello, JoinMessage};
 use openssl::ssl::{Ssl, SslContext, SslMethod, SslVerifyMode, SslVersion};
 use openssl::x509::{X509, X509Req};
 use qdevice_pki::certs::{
-    Anchors, CertError, CertifiedName, Credential, JoinToken, Key, KeyKind, Request, SERVER_NAME,
-    Side, TokenFault, TokenKey, certified_names, chain_fault, generate_key, parse_certificate,
+    Anchors, CertError, CertifiedName, Credential, JoinToken, Key, Request, SERVER_NAME, Side,
+    TokenFault, TokenKey, certified_names, chain_fault, generate_key, parse_certificate,
 };
 use qdevice_pki::tls::Connector;
 use qdevice_system::address::Family;
@@ -126,7 +127,7 @@ impl Joining {
     pub(crate) fn new(token: JoinToken, configured: Option<String>) -> Result<Self, Failure> {
         Ok(Self {
             token_key: token.key()?,
-            key: generate_key(KeyKind::default())?,
+            key: generate_key(KeyChoice::of_host(Side::Node).kind()?.unwrap_or_default())?,
             server: host_text(&token.host, token.port),
             token,
             configured,

@@ -107,7 +107,7 @@ impl NewIdentity {
                 database.import_certificate(&self.own.certificate, CLUSTER_NICKNAME)?;
                 staging.write(BUNDLE_FILE, &bundle)?;
                 Ok(vec![StagedFile {
-                    name: BUNDLE_FILE,
+                    name: BUNDLE_FILE.to_owned(),
                     file_owner: owner.with_mode(0o600),
                 }])
             })

@@ -1,10 +1,10 @@
-//! `--answer-join DATABASE`: issues a certificate to one node that joins with a token.
+//! `--answer-join DATABASE NICKNAME...`: issues a certificate to one node that joins with a token.
 //!
 //! corosync-qnetd starts this program for each such node, with the connection as standard input. A
 //! failure of this program cannot stop corosync-qnetd. The result is one line of JSON on standard
 //! output.
 
-use crate::server::ca::existing_authority;
+use crate::server::authorities::authority_for;
 use crate::server::joined::JoinedDir;
 use crate::server::terms;
 use crate::shared::failure::Failure;
@@ -17,7 +17,7 @@ use libqdevice::wire::Hello;
 use openssl::ssl::{Ssl, SslContext, SslMethod, SslOptions, SslVersion};
 use openssl::x509::X509;
 use qdevice_pki::certs::{
-    CertError, Filter, Identity, JoinResult, LockedDir, OpenToken, OpenTokens, Request,
+    CertError, Filter, JoinResult, LockedDir, Offer, Offered, OpenToken, OpenTokens, Request,
     SERVER_NICKNAME, Side, TokenFault, TokenKey, random,
 };
 use std::ffi::OsString;
@@ -31,8 +31,17 @@ use tokio::time::timeout;
 use tokio_openssl::SslStream;
 
 /// Issues a certificate to the node that is connected to standard input. Returns the exit status.
-pub fn run(database: &OsString) -> u8 {
-    let result = serve(Path::new(database)).unwrap_or_else(JoinResult::Refused);
+///
+/// `nicknames` are those of the server's certificates. A daemon of 4.0.0-rc.12 passes none.
+pub fn run(database: &OsString, nicknames: &[OsString]) -> u8 {
+    let texts = nicknames
+        .iter()
+        .map(|one| one.to_string_lossy().into_owned());
+    let mut nicknames: Vec<String> = texts.collect();
+    if nicknames.is_empty() {
+        nicknames.push(SERVER_NICKNAME.to_owned());
+    }
+    let result = serve(Path::new(database), &nicknames).unwrap_or_else(JoinResult::Refused);
     let is_joined = matches!(result, JoinResult::Joined { .. });
     // Nobody reads it if corosync-qnetd has stopped in the meantime.
     if let Ok(text) = serde_json::to_string(&result) {
@@ -41,8 +50,10 @@ pub fn run(database: &OsString) -> u8 {
     u8::from(!is_joined)
 }
 
-fn serve(database: &Path) -> Result<JoinResult, String> {
-    let context = context(database).map_err(|error| error.to_string())?;
+fn serve(database: &Path, nicknames: &[String]) -> Result<JoinResult, String> {
+    let offer = Offer::load(database, nicknames).map_err(|error| error.to_string())?;
+    let offered = offer.for_new_nodes();
+    let context = context(offered).map_err(|error| error.to_string())?;
     let text = |error: io::Error| error.to_string();
     let socket = io::stdin()
         .as_fd()
@@ -68,7 +79,7 @@ fn serve(database: &Path) -> Result<JoinResult, String> {
         };
         let cluster = token.cluster;
         let node = plain_name(&request.node);
-        let (reply, result) = match sign(database, id, &node, &request) {
+        let (reply, result) = match sign(database, offered, id, &node, &request) {
             Ok(certificate) => {
                 let pem = certificate.to_pem().map_err(|error| error.to_string())?;
                 (
@@ -153,7 +164,13 @@ impl<E: Into<Failure>> From<E> for Refusal {
 }
 
 /// Signs a node's request and counts the use of the token.
-fn sign(database: &Path, id: [u8; 8], node: &str, asked: &SignMe) -> Result<X509, Refusal> {
+fn sign(
+    database: &Path,
+    offered: &Offered,
+    id: [u8; 8],
+    node: &str,
+    asked: &SignMe,
+) -> Result<X509, Refusal> {
     let request = Request::parse(asked.request.as_bytes())?;
     let key = request.key()?;
     let locked = LockedDir::lock(database, LOCK_TIMEOUT)?;
@@ -184,15 +201,15 @@ fn sign(database: &Path, id: [u8; 8], node: &str, asked: &SignMe) -> Result<X509
     // Count first: a killed run may lose a use, but never adds one.
     token.nodes.push(node.to_owned());
     joined.write_tokens(&tokens)?;
-    Ok(joined.issue(existing_authority(database)?, &request, node)?)
+    let authority = authority_for(database, &offered.own.certificate)?;
+    Ok(joined.issue(authority, &request, node)?)
 }
 
 /// Creates the TLS context. Unlike in other connections, the server also sends the CA's
 /// certificate.
-fn context(database: &Path) -> Result<SslContext, CertError> {
-    let identity = Identity::load(database, SERVER_NICKNAME, Side::Server, Utc::now())?;
-    let own = identity.own?;
-    let authority = identity.anchors.own_issuers().first();
+fn context(offered: &Offered) -> Result<SslContext, CertError> {
+    let own = &offered.own;
+    let authority = offered.anchors.own_issuers().first();
     let build = || {
         let mut context = SslContext::builder(SslMethod::tls_server())?;
         context.set_min_proto_version(Some(SslVersion::TLS1_3))?;

@@ -5,7 +5,7 @@
 //! the tokens nor saved votes.
 
 use crate::server::archive::{self, Backup, Files};
-use crate::server::ca::existing_authority;
+use crate::server::authorities::existing_authority;
 use crate::server::database_dir::{self, FILES, is_ours, server_dir};
 use crate::server::host_files::{self, HostFiles};
 use crate::server::joined::JoinedDir;

@@ -1,7 +1,7 @@
 //! `--bundle`: prints a shell script that enrols nodes. The script also works with
 //! the C package.
 
-use crate::server::ca::existing_authority;
+use crate::server::authorities::enrolling_authority;
 use crate::server::database_dir::owner_of;
 use crate::server::joined::JoinedDir;
 use crate::server::site::ArbiterSite;
@@ -30,7 +30,7 @@ pub fn print(env: &mut Env<'_>, site: &ArbiterSite, name: CertifiedName) -> Resu
              two clusters must not share a name"
         ));
     }
-    let authority = existing_authority(&dir)?;
+    let authority = enrolling_authority(&dir, &site.nicknames())?;
     let issuer = authority.certificate().to_owned();
     let joined = JoinedDir::create(&locked, owner_of(&dir))?;
     let certificate = joined.issue(authority, &request, NODE)?;

@@ -1,3 +1,4 @@
+use crate::server::authorities::{existing_authority, named_authority, own_authorities};
 use crate::server::site::ArbiterSite;
 use crate::shared::env::Env;
 use crate::shared::failure::{Deferred, Failure};
@@ -8,22 +9,61 @@ use chrono::{Days, Utc};
 use openssl::x509::{X509, X509Ref};
 use qdevice_pki::certs::{
     AUTHORITY_FILE, AUTHORITY_NICKNAME, Access, Authority, CertError, CertifiedName, Database,
-    FileOwner, Identity, KeyKind, LockedDir, Request, SERVER_NICKNAME, Side, Staging, Stored,
-    certificate_der, fingerprint, generate_key, parse_certificate, text_and_pem,
+    FileOwner, KeyKind, LockedDir, Request, SERVER_NAME, SERVER_NICKNAME, Side, Staging,
+    authority_file, certificate_der, fingerprint, generate_key, parse_certificate, text_and_pem,
 };
 use std::path::{Path, PathBuf};
 
-/// Options of `-i`.
-#[derive(Debug, Clone, Copy)]
+/// Options of `-i` and `-I`.
+#[derive(Debug, Clone)]
 pub struct InitOptions {
     /// Kind of both keys. `None` selects the default of each.
     pub key_kind: Option<KeyKind>,
     /// Whether the group can write to new files.
     pub group_writes: bool,
+    /// Nickname and common name of the CA, if `-C` has given one.
+    pub authority: Option<String>,
+    /// Nickname of the server's certificate, if `-S` has given one.
+    pub server: Option<String>,
+}
+
+impl InitOptions {
+    fn nicknames(&self) -> [&str; 2] {
+        [
+            self.authority.as_deref().unwrap_or(AUTHORITY_NICKNAME),
+            self.server.as_deref().unwrap_or(SERVER_NICKNAME),
+        ]
+    }
+
+    /// Returns the name of the file with the CA's certificate.
+    fn exported(&self) -> String {
+        let named = self.authority.as_deref().map(authority_file);
+        named.unwrap_or_else(|| AUTHORITY_FILE.to_owned())
+    }
+
+    /// Fails if a nickname is not suitable. That of the CA becomes part of a file name.
+    fn check_nicknames(&self) -> Result<(), Failure> {
+        let [authority, server] = self.nicknames();
+        let is_bad = |nickname: &str| nickname.is_empty() || nickname.contains(char::is_control);
+        let rule = if is_bad(authority) || is_bad(server) {
+            "A nickname must not be empty or contain a control character"
+        } else if authority.contains('/') || authority.eq_ignore_ascii_case(SERVER_NAME) {
+            "The nickname of a CA must not contain a slash or be the name of the arbiter"
+        } else if authority == server
+            || authority == SERVER_NICKNAME
+            || server == AUTHORITY_NICKNAME
+        {
+            "The CA (-C) and the arbiter's certificate (-S) must not have each other's nickname"
+        } else {
+            return Ok(());
+        };
+        Err(Failure::usage(rule))
+    }
 }
 
 /// Creates a CA and the server's certificate.
-pub fn init(env: &mut Env<'_>, options: InitOptions) -> Result<(), Failure> {
+pub fn init(env: &mut Env<'_>, options: &InitOptions) -> Result<(), Failure> {
+    options.check_nicknames()?;
     let dir = env.database(Side::Server);
     let parent = env.server_dir();
     let (dir_mode, mode) = if options.group_writes {
@@ -43,53 +83,109 @@ pub fn init(env: &mut Env<'_>, options: InitOptions) -> Result<(), Failure> {
     };
     new.create(env, |env, database, staging, owner| {
         env.print("Creating new CA");
-        create_authority(database, staging, options.key_kind)?;
+        let authority = create_authority(database, options, None)?;
+        staging.write(&options.exported(), &text_and_pem(&authority)?)?;
         let mut staged_files = vec![StagedFile {
-            name: AUTHORITY_FILE,
+            name: options.exported(),
             file_owner: owner.with_mode(apply_umask(0o666)),
         }];
         if !dir.join(COUNTER_FILE).exists() {
             staging.write(COUNTER_FILE, b"100\n")?;
             let file_owner = owner.with_mode(mode);
             staged_files.push(StagedFile {
-                name: COUNTER_FILE,
+                name: COUNTER_FILE.to_owned(),
                 file_owner,
             });
         }
         Ok(staged_files)
     })?;
-    env.print(format_args!(
-        "QNetd CA certificate is exported as {}",
-        dir.join(AUTHORITY_FILE).display()
-    ));
+    print_exported(env, &dir, options);
     Ok(())
 }
 
-/// Creates the CA, its certificate file for the nodes, and the server's certificate.
+/// Adds another CA and a certificate for the server. The daemon accepts nodes of the new CA at
+/// once, but offers the certificate only if `-S cert_nickname` lists it.
+pub fn add(env: &mut Env<'_>, options: &InitOptions) -> Result<(), Failure> {
+    options.check_nicknames()?;
+    let dir = env.database(Side::Server);
+    if Database::files(&dir).is_none() {
+        let program = &env.program;
+        let text = format!("Certificate database doesn't exist. Use {program} -i to create it");
+        return Err(Failure::failed(text));
+    }
+    let locked = lock(&dir)?;
+    let stored = Database::open(&dir, Access::Read)?.certificates()?;
+    for nickname in options.nicknames() {
+        if stored.iter().any(|one| one.nickname == nickname) {
+            return Err(Failure::failed(format!(
+                "Certificate nickname \"{nickname}\" already exists in the database."
+            )));
+        }
+    }
+    env.print("Creating new CA");
+    let latest = own_authorities(&dir)?.pop().map(|one| one.certificate);
+    let authority =
+        locked.change(|database| create_authority(database, options, latest.as_deref()))?;
+    export(
+        &locked,
+        &options.exported(),
+        &authority,
+        Owner::of(&env.server_dir()),
+    )?;
+    print_exported(env, &dir, options);
+    Ok(())
+}
+
+/// Writes the certificate of a CA to the file that nodes import.
+pub(super) fn export(
+    locked: &LockedDir,
+    name: &str,
+    authority: &X509Ref,
+    owner: Owner,
+) -> Result<(), CertError> {
+    let staging = locked.stage()?;
+    staging.write(name, &text_and_pem(authority)?)?;
+    staging.publish(name, owner.with_mode(apply_umask(0o666)))
+}
+
+fn print_exported(env: &mut Env<'_>, dir: &Path, options: &InitOptions) {
+    let file = dir.join(options.exported());
+    env.print(format_args!(
+        "QNetd CA certificate is exported as {}",
+        file.display()
+    ));
+}
+
+/// Creates a CA and the server's certificate, and returns the certificate of the CA. `latest` is
+/// the newest CA that the database already has.
 fn create_authority(
     database: &Database,
-    staging: &Staging<'_>,
-    kind: Option<KeyKind>,
-) -> Result<(), CertError> {
+    options: &InitOptions,
+    latest: Option<&X509Ref>,
+) -> Result<X509, CertError> {
+    let [nickname, server] = options.nicknames();
+    let kind = options.key_kind;
     let now = Utc::now();
-    let authority = Authority::new(generate_key(kind.unwrap_or(KeyKind::OF_AUTHORITY))?, now)?;
+    let key = generate_key(kind.unwrap_or(KeyKind::OF_AUTHORITY))?;
+    let authority = Authority::named(nickname, key, latest, now)?;
     database.import_key(authority.key())?;
-    database.import_certificate(authority.certificate(), AUTHORITY_NICKNAME)?;
+    database.import_certificate(authority.certificate(), nickname)?;
     database.trust_authority(authority.certificate(), Side::Server)?;
-    staging.write(AUTHORITY_FILE, &text_and_pem(authority.certificate())?)?;
     let key = generate_key(kind.unwrap_or_default())?;
     let certificate = authority.certify_server(&key, now)?;
     database.import_key(&key)?;
-    database.import_certificate(&certificate, SERVER_NICKNAME)
+    database.import_certificate(&certificate, server)?;
+    Ok(authority.certificate().to_owned())
 }
 
-/// Issues the certificate for a cluster's request.
+/// Issues the certificate for a cluster's request. `authority` is the nickname of the CA.
 pub fn sign(
     env: &mut Env<'_>,
     site: &ArbiterSite,
     request: &Path,
     cluster: Deferred<CertifiedName>,
     days: Option<Days>,
+    authority: Option<&str>,
 ) -> Result<(), Failure> {
     must_exist(request)?;
     let name = &cluster?;
@@ -105,36 +201,17 @@ pub fn sign(
     let locked = lock(&dir)?;
     must_not_be_revoked(&dir, &*request.key()?, Utc::now())?;
     let file = SignedFile::of(&locked, name, Owner::of(&env.server_dir()));
-    let authority = existing_authority(&dir)?.valid_for(days);
-    let authority = after_certificates_of(request.name(), &dir, authority)?;
+    let authority = match authority {
+        Some(nickname) => named_authority(&dir, nickname)?,
+        None => existing_authority(&dir)?,
+    };
+    let authority = after_certificates_of(request.name(), &dir, authority.valid_for(days))?;
     let certificate = authority.certify_cluster(&request, Utc::now())?;
     file.write(&certificate)?;
     site.record_signing(request.name().as_str());
     let stored = file.path();
     env.print(format_args!("Certificate stored in {}", stored.display()));
     Ok(())
-}
-
-/// Loads the first CA that has a private key: one with the usual nickname, or else an issuer of the
-/// server's certificate.
-pub(crate) fn existing_authority(dir: &Path) -> Result<Authority, CertError> {
-    let mut candidates = Database::open(dir, Access::Read)?.certificates()?;
-    candidates.retain(|stored| stored.nickname == AUTHORITY_NICKNAME);
-    candidates.sort_by(Stored::longest_lasting_first);
-    if candidates.is_empty() {
-        let identity = Identity::load(dir, SERVER_NICKNAME, Side::Server, Utc::now())?;
-        candidates = identity.anchors.own_issuers().to_vec();
-    }
-    let database = Database::open(dir, Access::Read)?;
-    for Stored { certificate, .. } in candidates {
-        if let Some(key) = database.private_key_of(&certificate)? {
-            return Authority::of(certificate, key);
-        }
-    }
-    Err(CertError::NoKey {
-        dir: dir.to_owned(),
-        nickname: AUTHORITY_NICKNAME.to_owned(),
-    })
 }
 
 /// Lets a new certificate start later than all that the cluster and its nodes have got.

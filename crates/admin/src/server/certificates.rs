@@ -7,11 +7,12 @@ use crate::server::restore::{self, Restored};
 use crate::server::revocation::{self, Revocation, Revoked};
 use crate::server::site::ArbiterSite;
 use crate::server::tokens::{self, Issued, TokenRequest};
-use crate::server::{bundle, ca, check};
+use crate::server::{authorities, bundle, ca, check};
 use crate::shared::env::Env;
 use crate::shared::failure::Failure;
 use crate::shared::findings::Findings;
 use crate::shared::inventory;
+use crate::shared::key_choice::KeyChoice;
 use crate::shared::listing::Listing;
 use crate::shared::option_values::cluster_name;
 use anyhow::Result;
@@ -47,11 +48,13 @@ impl<'a> ServerCertificates<'a> {
     /// Creates the CA and the certificate of the server.
     pub fn create(&self) -> Result<()> {
         let options = ca::InitOptions {
-            key_kind: None,
+            key_kind: KeyChoice::of_host(Side::Server).kind().map_err(error)?,
             group_writes: true,
+            authority: None,
+            server: None,
         };
         // The lines are those of the C script, and only show its progress.
-        let (result, _) = Env::capture(Side::Server, self.dir, |env| ca::init(env, options));
+        let (result, _) = Env::capture(Side::Server, self.dir, |env| ca::init(env, &options));
         result.map_err(error)
     }
 
@@ -109,10 +112,12 @@ impl<'a> ServerCertificates<'a> {
     /// Needs only the CA, because a renewal also replaces a lost certificate or key.
     pub fn check_renew(&self) -> Result<()> {
         Database::existing_files(self.dir).map_err(error)?;
-        ca::existing_authority(self.dir).map(drop).map_err(error)
+        authorities::existing_authority(self.dir)
+            .map(drop)
+            .map_err(error)
     }
 
-    /// Renews the certificate of the server itself. Returns the date on which the new one expires.
+    /// Renews the certificates of the server itself. Returns the date on which the first expires.
     pub fn renew(&self, days: Option<Days>) -> Result<String> {
         renewal::renew_server(self.site, days).map_err(error)
     }

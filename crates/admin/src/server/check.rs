@@ -1,4 +1,4 @@
-use crate::server::ca::existing_authority;
+use crate::server::authorities::existing_authority;
 use crate::server::last_backup::LastBackup;
 use crate::server::site::ArbiterSite;
 use crate::server::superseded;
@@ -15,7 +15,7 @@ use libqdevice::base::shell_word;
 use libqdevice::report::Code;
 use qdevice_pki::certs::{
     AUTHORITY_FILE, AUTHORITY_NICKNAME, CertError, Crls, Database, DenyList, Filter, Identity,
-    Role, SERVER_NAME, SERVER_NICKNAME, Side, certificate_der, enrol_command, issued_by,
+    Offer, Role, SERVER_NAME, Side, authority_file, certificate_der, enrol_command, issued_by,
     moved_database, new_authority_command, parse_certificate, read_deny_list, renewal_command,
 };
 use std::path::Path;
@@ -38,9 +38,13 @@ pub(super) fn check_server(site: &ArbiterSite, findings: &mut Findings) -> Optio
         findings.failed_with_advice(&error, WITHOUT_DATABASE);
         return None;
     }
-    let identity = load_identity(dir, SERVER_NICKNAME, Side::Server, findings)?;
+    let nicknames = site.nicknames();
+    let (first, others) = nicknames.split_first()?;
+    let identity = load_identity(dir, first, Side::Server, findings)?;
     check_authority(dir, &identity, findings);
     check_own(dir, &identity, findings);
+    check_others(dir, &identity, others, findings);
+    check_offer(dir, &nicknames, findings);
     check_deny_list(site, &identity, findings);
     check_crls(dir, identity.anchors.crls(), findings);
     Some(identity)
@@ -60,6 +64,46 @@ pub fn check_moved(database: &Path) -> Option<String> {
     ))
 }
 
+/// Checks the further certificates of `-S cert_nickname`, and their CAs.
+fn check_others(dir: &Path, first: &Identity, nicknames: &[String], findings: &mut Findings) {
+    for nickname in nicknames {
+        let loaded = Identity::load(dir, nickname, Side::Server, Utc::now());
+        let Some(identity) = findings.or_failed(loaded) else {
+            continue;
+        };
+        for issuer in identity.anchors.own_issuers() {
+            if !first.anchors.in_use().contains(&&issuer.certificate) {
+                check_dates(Role::Authority, &issuer.certificate, Side::Server, findings);
+            }
+        }
+        check_own(dir, &identity, findings);
+    }
+}
+
+/// Finds certificates and CAs that are configured, but have no effect.
+fn check_offer(dir: &Path, nicknames: &[String], findings: &mut Findings) {
+    let offer = match Offer::load(dir, nicknames) {
+        Ok(offer) => offer,
+        Err(error) => {
+            let own =
+                |nickname: &String| Identity::load(dir, nickname, Side::Server, Utc::now())?.own;
+            // Otherwise the error has been reported with its certificate.
+            if nicknames.iter().all(|nickname| own(nickname).is_ok()) {
+                findings.failed(&error);
+            }
+            return;
+        }
+    };
+    for text in offer.unused() {
+        let fix = "corosync-qnetd-tool certs list (then remove one of them from -S cert_nickname)";
+        findings.warning(Code::WrongCertificate, text, fix);
+    }
+    for text in offer.unusable_authorities() {
+        let fix = "openssl version (ML-DSA needs version 3.5 or later)";
+        findings.warning(Code::WrongCertificate, text, fix);
+    }
+}
+
 fn check_authority(dir: &Path, identity: &Identity, findings: &mut Findings) {
     for anchor in identity.anchors.in_use() {
         check_dates(Role::Authority, anchor, Side::Server, findings);
@@ -67,7 +111,11 @@ fn check_authority(dir: &Path, identity: &Identity, findings: &mut Findings) {
     let root = identity.anchors.own_issuers().last();
     let nickname = shell_word(root.map_or(AUTHORITY_NICKNAME, |root| &root.nickname));
     let shown_dir = shell_word(&dir.to_string_lossy());
-    let file = dir.join(AUTHORITY_FILE);
+    let named = root.map(|root| dir.join(authority_file(&root.nickname)));
+    let file = match named {
+        Some(named) if named.exists() => named,
+        Some(_) | None => dir.join(AUTHORITY_FILE),
+    };
     let shown_file = shell_word(&file.to_string_lossy());
     if identity.anchors.is_empty() {
         let remedy = match root {
@@ -82,7 +130,7 @@ fn check_authority(dir: &Path, identity: &Identity, findings: &mut Findings) {
     }
     match existing_authority(dir) {
         Ok(_) => findings.ok("The CA's private key is in the database"),
-        Err(CertError::NoKey { .. } | CertError::Unsupported(_)) => {
+        Err(CertError::NoKey { .. } | CertError::Unsupported(_) | CertError::KeyType { .. }) => {
             return findings.ok(
                 "The database has no usable key of a CA, so certificates must be issued elsewhere",
             );

@@ -3,7 +3,8 @@
 //! Either may be the newer one, or each may have news, as two arbiters of one cluster do. So
 //! nothing is removed, and a certificate that either has revoked is revoked afterwards.
 
-use crate::server::ca::SignedFile;
+use crate::server::authorities::{own_authorities, server_nicknames};
+use crate::server::ca::{SignedFile, export};
 use crate::server::database_dir::owner_of;
 use crate::server::joined::JoinedDir;
 use crate::server::revocation::publish;
@@ -12,8 +13,10 @@ use crate::shared::inventory::{Entry, Status, from_files, mark_revoked, newest, 
 use crate::shared::option_values::cluster_name;
 use chrono::Utc;
 use libqdevice::base::{Fingerprint, shell_word};
+use openssl::x509::X509;
 use qdevice_pki::certs::{
-    Crls, DenyList, Filter, Identity, LockedDir, SERVER_NICKNAME, Side, read_deny_list,
+    Access, CertError, Crls, Database, DenyList, Filter, Identity, LockedDir, SERVER_NICKNAME,
+    Side, Stored, authority_file, read_deny_list,
 };
 use qdevice_system::problem::Problem;
 use std::collections::BTreeSet;
@@ -31,6 +34,8 @@ pub struct Merged {
     locked_out: Vec<String>,
     /// Certificates of clusters and nodes.
     certificates: usize,
+    /// Nicknames of the CAs that `-I` has added elsewhere.
+    authorities: Vec<String>,
     is_renewed: bool,
     /// Whether the list of the backup is damaged or has invalid lines.
     has_invalid_list: bool,
@@ -56,6 +61,9 @@ impl fmt::Display for Merged {
                 " The arbiter now rejects {}.",
                 self.locked_out.join(", and ")
             )?;
+        }
+        for nickname in &self.authorities {
+            write!(f, " The CA {nickname:?} was added.")?;
         }
         if self.is_renewed {
             f.write_str(
@@ -89,7 +97,8 @@ pub(super) fn merge(backup: &Path, database: &LockedDir) -> Result<Merged, Failu
         revocations: add_revocations(&revoked, database)?,
         crl_entries: add_crls(&crls, database)?,
         certificates: add_certificates(backup, database, &known)?,
-        is_renewed: add_server_certificate(backup, database)?,
+        authorities: add_authorities(backup, database)?,
+        is_renewed: add_server_certificates(backup, database)?,
     };
     check_crls_merged(&crls, database.dir())?;
     Ok(merged)
@@ -166,15 +175,82 @@ fn add_certificates(
     Ok(new.len())
 }
 
-fn add_server_certificate(backup: &Path, database: &LockedDir) -> Result<bool, Failure> {
-    let of_backup = Identity::load(backup, SERVER_NICKNAME, Side::Server, Utc::now())?.own?;
-    let present = newest(database.dir(), SERVER_NICKNAME);
-    if present.is_ok_and(|present| present.not_before() >= of_backup.certificate.not_before()) {
-        return Ok(false);
+/// Adds the CAs whose keys only the backup has. Returns their nicknames.
+fn add_authorities(backup: &Path, database: &LockedDir) -> Result<Vec<String>, Failure> {
+    let dir = database.dir();
+    let present = Database::open(dir, Access::Read)?.certificates()?;
+    let mut added = Vec::new();
+    for Stored {
+        nickname,
+        certificate,
+    } in own_authorities(backup)?
+    {
+        if present.iter().any(|one| one.certificate == certificate) {
+            continue;
+        }
+        let Some(key) = Database::open(backup, Access::Read)?.private_key_of(&certificate)? else {
+            continue;
+        };
+        let is_namesake = |one: &Stored| {
+            let public = one.certificate.public_key();
+            one.nickname == nickname && !public.is_ok_and(|public| public.public_eq(&key))
+        };
+        if present.iter().any(is_namesake) {
+            let reason = format!(
+                "The backup and this arbiter have different CAs with the nickname {nickname:?}, so \
+                 the arbiter keeps its own certificates. The revocations were restored"
+            );
+            let fix = format!(
+                "to use the CAs of the backup instead, move {} away and restore the backup again",
+                shell_word(&dir.to_string_lossy())
+            );
+            return Err(Problem::by_hand(reason, fix).into());
+        }
+        database.change(|database| {
+            database.import_key(&key)?;
+            database.import_certificate(&certificate, &nickname)?;
+            database.trust_authority(&certificate, Side::Server)
+        })?;
+        if !nickname.contains('/') {
+            export(
+                database,
+                &authority_file(&nickname),
+                &certificate,
+                owner_of(dir),
+            )?;
+        }
+        added.push(nickname);
     }
-    database.change(|database| {
-        database.import_key(&of_backup.key)?;
-        database.import_certificate(&of_backup.certificate, SERVER_NICKNAME)
-    })?;
-    Ok(true)
+    Ok(added)
+}
+
+/// Adds the server's certificates that are missing or newer. Returns whether one has replaced
+/// another.
+fn add_server_certificates(backup: &Path, database: &LockedDir) -> Result<bool, Failure> {
+    let mut is_renewed = false;
+    for nickname in server_nicknames(backup)? {
+        let present = newest(database.dir(), &nickname).ok();
+        let is_outdated = |saved: &X509| {
+            let present = present.as_ref();
+            present.is_some_and(|present| present.not_before() >= saved.not_before())
+        };
+        // This comes first, because this host may be unable to read the key.
+        if is_outdated(&newest(backup, &nickname)?) {
+            continue;
+        }
+        let own = match Identity::load(backup, &nickname, Side::Server, Utc::now())?.own {
+            // This is the certificate of another arbiter, which the database only trusts.
+            Err(CertError::NoKey { .. }) => continue,
+            own => own?,
+        };
+        if is_outdated(&own.certificate) {
+            continue;
+        }
+        database.change(|database| {
+            database.import_key(&own.key)?;
+            database.import_certificate(&own.certificate, &nickname)
+        })?;
+        is_renewed |= present.is_some() || nickname == SERVER_NICKNAME;
+    }
+    Ok(is_renewed)
 }

@@ -2,6 +2,7 @@
 
 pub mod answer_join;
 pub mod archive;
+mod authorities;
 pub mod backup;
 mod backup_contents;
 pub mod bundle;

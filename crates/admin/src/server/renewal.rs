@@ -1,6 +1,7 @@
 //! `certs renew`: replaces a certificate. The old one is used until the new one is imported.
 
-use crate::server::ca::{SignedFile, after_certificates_of, existing_authority};
+use crate::server::authorities::{authority_for, existing_authority, issuer_of, server_nicknames};
+use crate::server::ca::{SignedFile, after_certificates_of};
 use crate::server::database_dir::server_dir;
 use crate::server::site::ArbiterSite;
 use crate::shared::check::policy_fault;
@@ -13,8 +14,9 @@ use libqdevice::base::shell_word;
 use openssl::x509::X509;
 use qdevice_health::events::EventKind;
 use qdevice_pki::certs::{
-    Access, CertError, CertifiedName, Database, Description, Filter, Identity, KeyKind, LockedDir,
-    Profile, SERVER_NICKNAME, Side, certified_names, generate_key, parse_certificate,
+    Access, CertError, CertifiedName, Database, Description, Filter, Identity, Key, KeyKind,
+    LockedDir, Profile, SERVER_NICKNAME, Side, certified_names, generate_key, kind_of,
+    parse_certificate,
 };
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -76,8 +78,8 @@ pub(super) fn check_shared(dir: &Path, cluster: &str, given: Option<&Path>) -> R
     Database::existing_files(dir)?;
     let name = cluster_name(cluster.as_ref())?;
     let locked = lock(dir)?;
-    renewable(dir, &locked, &name, given)?;
-    existing_authority(dir)?;
+    let (_, old) = renewable(dir, &locked, &name, given)?;
+    authority_for(dir, &old)?;
     Ok(())
 }
 
@@ -96,7 +98,7 @@ pub(super) fn renew_shared(
     let locked = lock(dir)?;
     let (file, old) = renewable(dir, &locked, &name, given)?;
     let nodes_with_own = nodes_with_own(dir, &name)?;
-    let authority = existing_authority(dir)?.valid_for(days);
+    let authority = authority_for(dir, &old)?.valid_for(days);
     let authority = after_certificates_of(&name, dir, authority)?;
     let certificate = authority.renew(&old, Profile::Cluster, Utc::now())?;
     file.write(&certificate)?;
@@ -147,44 +149,87 @@ fn certificate_to_renew(
     )))
 }
 
-/// Gives the server a new certificate for its key. Returns the date on which that expires.
-///
-/// If the key is missing or too weak, the server also gets a new key. The nodes need no change,
-/// because the CA stays.
+/// Renews the certificates that the daemon uses, and its others that a CA of this database has
+/// issued. Returns the date on which the first of them expires.
 pub(super) fn renew_server(site: &ArbiterSite, days: Option<Days>) -> Result<String, CertError> {
     let dir = &site.database;
     Database::existing_files(dir)?;
     let locked = lock(dir)?;
-    let authority = existing_authority(dir)?.valid_for(days);
-    let new_key = || generate_key(KeyKind::default());
-    let (certificate, key) = match newest(dir, SERVER_NICKNAME) {
-        Ok(old) if is_usable(dir, &old)? => {
-            (authority.renew(&old, Profile::Server, Utc::now())?, None)
-        }
-        Ok(old) => {
-            let key = new_key()?;
-            (authority.rekey_server(&old, &key, Utc::now())?, Some(key))
-        }
-        // The daemon would keep using a certificate with another nickname.
-        Err(CertError::NoCertificate { .. })
-            if Identity::load(dir, SERVER_NICKNAME, Side::Server, Utc::now())?
-                .own
-                .is_err() =>
-        {
-            let key = new_key()?;
-            (authority.certify_server(&key, Utc::now())?, Some(key))
-        }
-        Err(error) => return Err(error),
-    };
+    let mut nicknames = BTreeSet::new();
+    for nickname in server_nicknames(dir)? {
+        match issuer_of(dir, &*newest(dir, &nickname)?) {
+            Ok(Some(_)) => nicknames.insert(nickname),
+            Ok(None) | Err(CertError::KeyType { .. } | CertError::Unsupported(_)) => continue,
+            Err(error) => return Err(error),
+        };
+    }
+    // The daemon's settings do not apply to another database.
+    if site.uses_database() || nicknames.is_empty() {
+        nicknames.extend(site.nicknames());
+    }
+    let mut renewed = Vec::new();
+    let mut ends = BTreeSet::new();
+    for nickname in nicknames {
+        let (certificate, key) = successor(dir, &nickname, days)?;
+        ends.insert(Description::of(&certificate)?.end);
+        renewed.push((nickname, certificate, key));
+    }
     locked.change(|database| {
-        if let Some(key) = &key {
-            database.import_key(key)?;
+        for (nickname, certificate, key) in &renewed {
+            if let Some(key) = key {
+                database.import_key(key)?;
+            }
+            database.import_certificate(certificate, nickname)?;
         }
-        database.import_certificate(&certificate, SERVER_NICKNAME)
+        Ok(())
     })?;
     let what = "a new certificate for the arbiter".to_owned();
     site.record(EventKind::CertificateSigned, None, Some(what));
-    Ok(date(Description::of(&certificate)?.end))
+    Ok(date(
+        ends.pop_first()
+            .expect("a server has at least one nickname"),
+    ))
+}
+
+/// Issues a new certificate for the key of the server's certificate with this nickname.
+///
+/// If the key is missing or too weak, it also returns a new key. The nodes need no change, because
+/// the CA stays.
+fn successor(
+    dir: &Path,
+    nickname: &str,
+    days: Option<Days>,
+) -> Result<(X509, Option<Key>), CertError> {
+    let now = Utc::now();
+    let old = match newest(dir, nickname) {
+        Ok(old) => old,
+        // The daemon would keep using a certificate with another nickname.
+        Err(CertError::NoCertificate { .. })
+            if nickname == SERVER_NICKNAME
+                && Identity::load(dir, nickname, Side::Server, now)?
+                    .own
+                    .is_err() =>
+        {
+            let authority = existing_authority(dir)?.valid_for(days);
+            let key = generate_key(KeyKind::default())?;
+            return Ok((authority.certify_server(&key, now)?, Some(key)));
+        }
+        Err(error) => return Err(error),
+    };
+    let authority = authority_for(dir, &old)?.valid_for(days);
+    if is_usable(dir, &old)? {
+        return Ok((authority.renew(&old, Profile::Server, now)?, None));
+    }
+    // Among several certificates, the type of a key decides which nodes get it.
+    let kind = match old.public_key().ok().and_then(|key| kind_of(&key)) {
+        Some(kind) if server_nicknames(dir)?.len() > 1 => match kind {
+            KeyKind::Rsa(bits) => KeyKind::Rsa(bits.max(3072)),
+            KeyKind::P256 | KeyKind::P384 | KeyKind::P521 | KeyKind::MlDsa(_) => kind,
+        },
+        Some(_) | None => KeyKind::default(),
+    };
+    let key = generate_key(kind)?;
+    Ok((authority.rekey_server(&old, &key, now)?, Some(key)))
 }
 
 /// Whether the database has the key of a certificate, and the system's crypto policy accepts the

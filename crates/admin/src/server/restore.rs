@@ -1,9 +1,9 @@
 //! Gives a server the identity in a backup.
 
 use crate::server::archive::{self, Backup, Files};
+use crate::server::authorities::existing_authority;
 use crate::server::backup::{Stopped, check_usable};
 use crate::server::backup_contents;
-use crate::server::ca::existing_authority;
 use crate::server::database_dir::{self, is_ours, owner_of};
 use crate::server::host_files::HostFiles;
 use crate::server::joined::{JoinedDir, linked, make_for};

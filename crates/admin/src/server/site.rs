@@ -8,7 +8,7 @@ use libqdevice::base::{ClusterName, Protection};
 use libqdevice::report::ClusterList;
 use libqdevice::server::{Memory, QnetdSettings};
 use qdevice_health::events::{self, Event, EventKind};
-use qdevice_pki::certs::{CertError, Database, moved_database};
+use qdevice_pki::certs::{CertError, Database, SERVER_NICKNAME, moved_database};
 use qdevice_system::answer::Source;
 use qdevice_system::daemon_options::qnetd::NAME;
 use qdevice_system::daemon_options::{DaemonOptions, qnetd_socket};
@@ -71,6 +71,15 @@ impl ArbiterSite {
     /// Whether the command works on the database of the daemon.
     pub fn uses_database(&self) -> bool {
         self.options.uses(&self.database)
+    }
+
+    /// Returns the nicknames of the server's certificates in the database of the command.
+    pub(crate) fn nicknames(&self) -> Vec<String> {
+        if self.uses_database() {
+            self.options.settings.cert_nickname.all().to_vec()
+        } else {
+            vec![SERVER_NICKNAME.to_owned()]
+        }
     }
 
     /// Returns the command with which an administrator starts or stops the daemon.

@@ -5,7 +5,7 @@ use crate::server::site::ArbiterSite;
 use crate::shared::inventory::{Entry, Status, mark_revoked};
 use crate::shared::listing::Listing;
 use libqdevice::report::ClusterList;
-use qdevice_pki::certs::{CertError, Phase, Role, Side};
+use qdevice_pki::certs::{CertError, Offer, Phase, Role, Side};
 use qdevice_system::ipc::QnetdJson;
 use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,6 +15,14 @@ pub(crate) fn listing(site: &ArbiterSite) -> Result<Listing, CertError> {
     let dir = &site.database;
     let mut listing = Listing::read(dir, Side::Server)?;
     mark(site, listing.entries_mut());
+    // `doctor` reports certificates that the daemon cannot load.
+    let offer = Offer::load(dir, &site.nicknames());
+    let offered = offer.as_ref().map_or(&[][..], Offer::offered);
+    for entry in listing.entries_mut() {
+        entry.in_use = offered
+            .iter()
+            .any(|one| one.own.certificate == entry.certificate);
+    }
     Ok(listing)
 }
 

@@ -1,6 +1,6 @@
 //! Tokens with which nodes join a cluster.
 
-use crate::server::ca::existing_authority;
+use crate::server::authorities::enrolling_authority;
 use crate::server::database_dir::{owner_of, server_dir};
 use crate::server::joined::JoinedDir;
 use crate::server::site::ArbiterSite;
@@ -73,7 +73,7 @@ pub(super) fn check(site: &ArbiterSite, request: &TokenRequest) -> Result<(), Fa
     request.address(dir, &site.options.listener()?)?;
     if Database::files(dir).is_some() {
         request.check_uniqueness(dir, &name)?;
-        existing_authority(dir)?;
+        enrolling_authority(dir, &site.nicknames())?;
         OpenTokens::read(dir)?;
     }
     Ok(())
@@ -91,7 +91,8 @@ pub(super) fn issue(site: &ArbiterSite, request: &TokenRequest) -> Result<Issued
     let locked = lock(dir)?;
     request.check_uniqueness(dir, &name)?;
     let joined = JoinedDir::create(&locked, owner_of(dir))?;
-    let token = JoinToken::new(host, port, existing_authority(dir)?.certificate())?;
+    let authority = enrolling_authority(dir, &site.nicknames())?;
+    let token = JoinToken::new(host, port, authority.certificate())?;
     let now = Utc::now();
     let expires = now + request.lifetime;
     let old_tokens = OpenTokens::read(dir)?;

@@ -151,6 +151,7 @@ const fn code_of(error: &CertError) -> Code {
         CertError::NoCertificate { .. } | CertError::NoKey { .. } | CertError::NoAnchor { .. } => {
             Code::NoCertificate
         }
+        CertError::Unusable { .. } => Code::WrongCertificate,
         CertError::DenyList { .. } => Code::RevocationList,
         _ => Code::DatabaseUnusable,
     }

@@ -8,8 +8,8 @@ use openssl::pkey::{HasPublic, PKeyRef};
 use openssl::x509::{X509, X509Ref};
 use qdevice_pki::certs::{
     AUTHORITY_NICKNAME, Access, CLUSTER_NICKNAME, CertError, Crls, Database, Description, Filter,
-    Identity, Phase, Role, SERVER_NICKNAME, Side, Stored, certified_names, fingerprint,
-    fingerprints_in, issued_by, parse_certificate, read_deny_list,
+    Identity, Phase, Role, SERVER_NAME, SERVER_NICKNAME, Side, Stored, certified_names,
+    fingerprint, fingerprints_in, issued_by, parse_certificate, read_deny_list, shown_name,
 };
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
@@ -363,16 +363,25 @@ fn from_database(dir: &Path, now: DateTime<Utc>) -> Result<Vec<Entry>, CertError
 fn role(stored: &Stored) -> Role {
     if stored.nickname == AUTHORITY_NICKNAME || is_authority(&stored.certificate) {
         Role::Authority
-    } else if stored.nickname == SERVER_NICKNAME {
+    } else if is_of_server(stored) {
         Role::Server
     } else {
         Role::Cluster
     }
 }
 
-/// Returns whether a certificate is self-signed.
-fn is_authority(certificate: &X509Ref) -> bool {
+/// Returns whether a certificate is self-signed. If OpenSSL cannot read its key, the names decide.
+pub(crate) fn is_authority(certificate: &X509Ref) -> bool {
+    if certificate.public_key().is_err() {
+        return shown_name(certificate.subject_name()) == shown_name(certificate.issuer_name());
+    }
     issued_by(certificate, certificate)
+}
+
+/// Returns whether a certificate has the nickname or the name of the server.
+pub(crate) fn is_of_server(stored: &Stored) -> bool {
+    let is_server = |name: &String| name.eq_ignore_ascii_case(SERVER_NAME);
+    stored.nickname == SERVER_NICKNAME || names(&stored.certificate).iter().any(is_server)
 }
 
 /// Returns the fingerprint of the certificate that the daemon of this host uses.

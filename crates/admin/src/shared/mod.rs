@@ -7,6 +7,7 @@ pub(crate) mod files;
 pub mod findings;
 pub(crate) mod inventory;
 pub(crate) mod join_link;
+pub mod key_choice;
 pub(crate) mod listing;
 pub(crate) mod new_database;
 pub mod option_values;

@@ -26,7 +26,7 @@ pub(crate) struct NewDatabase<'a> {
 
 /// An additional file of the database, which is still in the staging directory.
 pub(crate) struct StagedFile {
-    pub(crate) name: &'static str,
+    pub(crate) name: String,
     pub(crate) file_owner: FileOwner,
 }
 
@@ -99,7 +99,7 @@ impl NewDatabase<'_> {
         staging.publish("pkcs11.txt", file_owner)?;
         staging.publish("key4.db", file_owner)?;
         for StagedFile { name, file_owner } in staged_files {
-            staging.publish(name, file_owner)?;
+            staging.publish(&name, file_owner)?;
         }
         Ok(staging.publish("cert9.db", file_owner)?)
     }

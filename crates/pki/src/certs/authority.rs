@@ -1,6 +1,6 @@
 use super::certificate::{Description, host_names, issued_by};
 use super::error::CertError;
-use super::key::Key;
+use super::key::{Key, digest_for};
 use super::names::{AUTHORITY_NAME, SERVER_NAME};
 use super::profile::Profile;
 use super::request::{Request, certified_name, subject};
@@ -8,7 +8,6 @@ use chrono::{DateTime, Days, TimeDelta, Utc};
 use openssl::asn1::{Asn1Integer, Asn1Time};
 use openssl::bn::BigNum;
 use openssl::error::ErrorStack;
-use openssl::hash::MessageDigest;
 use openssl::pkey::{PKey, PKeyRef, Public};
 use openssl::x509::extension::{
     AuthorityKeyIdentifier, BasicConstraints, KeyUsage, SubjectAlternativeName,
@@ -32,13 +31,31 @@ pub struct Authority {
 impl Authority {
     /// Creates a new CA with a self-signed certificate.
     pub fn new(key: Key, now: DateTime<Utc>) -> Result<Self, CertError> {
+        Self::named(AUTHORITY_NAME, key, None, now)
+    }
+
+    /// Like [`Self::new`], with this common name.
+    ///
+    /// `latest` is the newest CA of the database. The new one does not start before it, because the
+    /// oldest CA determines the identity of the server.
+    pub fn named(
+        name: &str,
+        key: Key,
+        latest: Option<&X509Ref>,
+        now: DateTime<Utc>,
+    ) -> Result<Self, CertError> {
+        let latest = latest.map(Description::of).transpose()?;
+        let mut lifetime = lifetime(now, None, latest.as_ref().map(|latest| latest.begin));
+        if let Some(latest) = latest {
+            lifetime.0 = lifetime.0.max(latest.begin.min(now));
+        }
         let build = || {
-            let name = subject(AUTHORITY_NAME)?;
+            let name = subject(name)?;
             issue(
                 Profile::Authority,
                 (&name, &[]),
                 &*public_half(&key)?,
-                lifetime(now, None, None),
+                lifetime,
                 None,
                 &key,
             )
@@ -210,7 +227,7 @@ fn issue(
         }
         builder.append_extension(names.build(&builder.x509v3_context(issuer, None))?)?;
     }
-    builder.sign(key, MessageDigest::sha256())?;
+    builder.sign(key, digest_for(key))?;
     Ok(builder.build())
 }
 

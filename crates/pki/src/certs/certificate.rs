@@ -1,5 +1,5 @@
 use super::error::CertError;
-use super::key::{KeyKind, kind_of};
+use super::key::{MlDsa, kind_of};
 use super::names::Side;
 use super::saved_file;
 use chrono::{DateTime, Utc};
@@ -49,6 +49,50 @@ pub(super) fn basic_constraints(certificate: &X509Ref) -> Option<bool> {
     let mut lines = text.lines().map(str::trim);
     lines.find(|line| line.starts_with("X509v3 Basic Constraints:"))?;
     Some(lines.next()?.starts_with("CA:TRUE"))
+}
+
+/// Returns the public key of a certificate, or an error that names its type if OpenSSL does not
+/// support it.
+pub fn public_key(certificate: &X509Ref) -> Result<PKey<Public>, CertError> {
+    certificate
+        .public_key()
+        .map_err(|_| unreadable_key(certificate.to_text()))
+}
+
+/// Returns the error for the key of a certificate or request that OpenSSL prints as `text`.
+pub(super) fn unreadable_key(text: Result<Vec<u8>, ErrorStack>) -> CertError {
+    CertError::unsupported_by_openssl(algorithm_in(text))
+}
+
+impl CertError {
+    /// Names the certificate of a daemon that has caused this error.
+    pub(crate) fn of_certificate(self, nickname: &str, certificate: &X509Ref) -> Self {
+        Self::Unusable {
+            nickname: nickname.to_owned(),
+            key: key_name(certificate),
+            reason: self.to_string(),
+        }
+    }
+}
+
+/// Returns the type of a certificate's key, even if OpenSSL cannot read the key.
+pub(crate) fn key_name(certificate: &X509Ref) -> String {
+    match certificate.public_key().ok().and_then(|key| kind_of(&key)) {
+        Some(kind) => kind.to_string(),
+        None => algorithm_in(certificate.to_text()),
+    }
+}
+
+fn algorithm_in(text: Result<Vec<u8>, ErrorStack>) -> String {
+    // An unknown key leaves errors in the queue of this thread.
+    drop(ErrorStack::get());
+    let text = text.unwrap_or_default();
+    let text = String::from_utf8_lossy(&text);
+    let mut lines = text.lines().map(str::trim);
+    let printed = lines.find_map(|line| line.strip_prefix("Public Key Algorithm: "));
+    let printed = printed.unwrap_or("unknown");
+    let set = MlDsa::ALL.iter().find(|set| set.identifier() == printed);
+    set.map_or(printed, |set| set.name()).to_owned()
 }
 
 /// Returns the names a certificate is valid for: its DNS names, or its last common name if it has
@@ -149,10 +193,9 @@ pub struct Description {
     pub begin: DateTime<Utc>,
     /// End of the validity.
     pub end: DateTime<Utc>,
-    /// Key type: `RSA`, `P-256` or `EC, not P-256`. Any other is `type N`, where N is OpenSSL's
-    /// number.
+    /// Key type, such as `RSA`, `P-256` or `ML-DSA-65`.
     pub key_type: String,
-    /// Key size in bits.
+    /// Key size in bits, or 0 if OpenSSL cannot read the key.
     pub key_bits: u32,
 }
 
@@ -176,13 +219,6 @@ impl Description {
     /// Describes a certificate.
     pub fn of(certificate: &X509Ref) -> Result<Self, CertError> {
         let read = || {
-            let key = certificate.public_key()?;
-            let key_type = match kind_of(&key) {
-                Some(KeyKind::Rsa(_)) => "RSA".to_owned(),
-                Some(KeyKind::P256) => "P-256".to_owned(),
-                None if key.id() == Id::EC => "EC, not P-256".to_owned(),
-                None => format!("type {}", key.id().as_raw()),
-            };
             let serial = certificate.serial_number().to_bn()?.to_hex_str()?;
             Ok(Self {
                 subject: shown_name(certificate.subject_name()),
@@ -190,8 +226,8 @@ impl Description {
                 serial: serial.to_lowercase(),
                 begin: moment(certificate.not_before())?,
                 end: moment(certificate.not_after())?,
-                key_type,
-                key_bits: key.bits(),
+                key_type: key_name(certificate),
+                key_bits: certificate.public_key().map_or(0, |key| key.bits()),
             })
         };
         read().map_err(CertError::openssl("reading a certificate"))
@@ -275,7 +311,7 @@ pub fn usage_fault(certificate: &X509Ref, side: Side) -> Result<Option<&'static 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::certs::{Authority, generate_key};
+    use crate::certs::{Authority, KeyKind, generate_key};
     use openssl::asn1::Asn1Type;
     use openssl::hash::MessageDigest;
     use openssl::x509::X509Name;

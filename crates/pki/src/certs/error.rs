@@ -1,4 +1,4 @@
-use super::names::{AUTHORITY_NICKNAME, NameFault, Side};
+use super::names::{AUTHORITY_NICKNAME, NameFault, SERVER_NICKNAME, Side};
 use super::renewal::{Role, enrol_command, new_authority_command, renewal_command};
 use libqdevice::base::{StoredFault, shell_word};
 use std::fmt;
@@ -82,6 +82,18 @@ pub enum CertError {
     },
     #[error("{0} is not supported")]
     Unsupported(&'static str),
+    /// A library of this host cannot use this type of key.
+    #[error(
+        "{library} on this host does not support {key} keys. Upgrade it, or use an RSA or EC key"
+    )]
+    KeyType { key: String, library: String },
+    /// A daemon cannot use one of its own certificates.
+    #[error("the certificate \"{nickname}\" ({key}) cannot be used: {reason}")]
+    Unusable {
+        nickname: String,
+        key: String,
+        reason: String,
+    },
     /// An NSS call failed.
     #[error("{operation} failed: {reason}")]
     Softoken {
@@ -134,8 +146,14 @@ impl CertError {
             (
                 Self::NoCertificate { nickname, .. } | Self::NoKey { nickname, .. },
                 Side::Server,
-            ) if nickname != AUTHORITY_NICKNAME => {
+            ) if nickname == SERVER_NICKNAME => Some(renewal_command(Role::Server, side, "")),
+            (Self::NoKey { nickname, .. }, Side::Server) if nickname != AUTHORITY_NICKNAME => {
                 Some(renewal_command(Role::Server, side, ""))
+            }
+            (Self::NoCertificate { nickname, .. }, Side::Server)
+                if nickname != AUTHORITY_NICKNAME =>
+            {
+                Some("corosync-qnetd-tool certs list (then correct -S cert_nickname)".to_owned())
             }
             (Self::NoClientAnchor { .. }, _) => Some("corosync-qnetd-tool doctor".to_owned()),
             (Self::NoAnchor { dir }, Side::Server) => Some(new_authority_command(dir)),
@@ -159,6 +177,8 @@ impl CertError {
                 | Self::Request(_)
                 | Self::SerialTaken { .. }
                 | Self::Unsupported(_)
+                | Self::KeyType { .. }
+                | Self::Unusable { .. }
                 | Self::Softoken { .. }
                 | Self::OpenSsl { .. },
                 _,
@@ -197,6 +217,12 @@ impl CertError {
             StoredFault::Version { .. } => format!("{fault}; install a newer corosync-qnetd"),
         };
         Self::File { path, reason }
+    }
+
+    pub(crate) fn unsupported_by_openssl(key: String) -> Self {
+        let words = openssl::version::version().split(' ');
+        let library = words.take(2).collect::<Vec<_>>().join(" ");
+        Self::KeyType { key, library }
     }
 
     /// Returns a function for `map_err` that wraps an OpenSSL error.

@@ -51,7 +51,11 @@ impl Identity {
             let trust = database.trust(&one.certificate, peers)?;
             stored.push((one, trust));
         }
-        let own = credential(&database, &stored, nickname, now);
+        let own = match credential(&database, &stored, nickname, now) {
+            // A node must not carry on as if it had no certificate.
+            Err(error @ CertError::Unusable { .. }) if side == Side::Node => return Err(error),
+            own => own,
+        };
         let certificate = own.as_ref().ok().map(|own| &*own.certificate);
         let (anchors, anchor_source) = Anchors::select(&stored, certificate, side);
         // A server that asks for no client certificates needs no CA.
@@ -93,8 +97,13 @@ fn credential(
         .map_err(CertError::openssl("reading the time"))?;
     certificates.sort_by(|a, b| compare(a, b, &now));
     for certificate in certificates {
-        if let Some(key) = database.private_key_of(&certificate)? {
-            return Ok(Credential { certificate, key });
+        match database.private_key_of(&certificate) {
+            Ok(Some(key)) => return Ok(Credential { certificate, key }),
+            Ok(None) => {}
+            Err(error @ (CertError::KeyType { .. } | CertError::Unsupported(_))) => {
+                return Err(error.of_certificate(nickname, &certificate));
+            }
+            Err(error) => return Err(error),
         }
     }
     Err(CertError::NoKey {
@@ -117,9 +126,9 @@ fn only_credential(
             nickname,
             certificate,
         } = one;
-        let public = certificate
-            .public_key()
-            .map_err(CertError::openssl("reading the certificate's key"))?;
+        let Ok(public) = certificate.public_key() else {
+            continue;
+        };
         let is_anchor = *trust == Trust::Anchor || nickname == AUTHORITY_NICKNAME;
         if !is_anchor && database.has_private_key(&public)? {
             nicknames.insert(nickname);

@@ -1,8 +1,11 @@
 use super::error::CertError;
+use openssl::asn1::Asn1Object;
 use openssl::error::ErrorStack;
+use openssl::hash::MessageDigest;
 use openssl::nid::Nid;
-use openssl::pkey::{HasPublic, Id, PKey, PKeyRef, Private};
+use openssl::pkey::{HasPublic, Id, KeyType, PKey, PKeyRef, Private};
 use openssl::pkey_ctx::PkeyCtx;
+use std::fmt;
 
 /// A private key. OpenSSL wipes its memory on drop.
 pub type Key = PKey<Private>;
@@ -14,6 +17,77 @@ pub enum KeyKind {
     Rsa(u32),
     /// The NIST curve P-256.
     P256,
+    /// The NIST curve P-384.
+    P384,
+    /// The NIST curve P-521.
+    P521,
+    /// A post-quantum key, which needs OpenSSL 3.5 and an NSS that supports it.
+    MlDsa(MlDsa),
+}
+
+/// Parameter set of ML-DSA. [FIPS 204]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub enum MlDsa {
+    Set44,
+    Set65,
+    Set87,
+}
+
+impl MlDsa {
+    pub const ALL: [Self; 3] = [Self::Set44, Self::Set65, Self::Set87];
+
+    /// Returns the standard name, which OpenSSL uses too.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Set44 => "ML-DSA-44",
+            Self::Set65 => "ML-DSA-65",
+            Self::Set87 => "ML-DSA-87",
+        }
+    }
+
+    /// Returns the object identifier, which an OpenSSL without ML-DSA prints in place of the name.
+    pub(super) const fn identifier(self) -> &'static str {
+        match self {
+            Self::Set44 => "2.16.840.1.101.3.4.3.17",
+            Self::Set65 => "2.16.840.1.101.3.4.3.18",
+            Self::Set87 => "2.16.840.1.101.3.4.3.19",
+        }
+    }
+
+    const fn key_type(self) -> KeyType {
+        match self {
+            Self::Set44 => KeyType::ML_DSA_44,
+            Self::Set65 => KeyType::ML_DSA_65,
+            Self::Set87 => KeyType::ML_DSA_87,
+        }
+    }
+
+    /// Returns OpenSSL's number for the algorithm. It is looked up by name, because the library may
+    /// be newer than the one that this program was built with.
+    fn id(self) -> Result<Id, ErrorStack> {
+        let object = Asn1Object::from_str(self.name())?;
+        Ok(Id::from_raw(object.nid().as_raw()))
+    }
+
+    /// Whether the OpenSSL of this host knows ML-DSA.
+    #[must_use]
+    pub fn is_in_openssl() -> bool {
+        Self::Set44.id().is_ok()
+    }
+}
+
+impl fmt::Display for KeyKind {
+    /// Writes the type of the key, without the size of an RSA key.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Rsa(_) => "RSA",
+            Self::P256 => "P-256",
+            Self::P384 => "P-384",
+            Self::P521 => "P-521",
+            Self::MlDsa(set) => set.name(),
+        })
+    }
 }
 
 impl Default for KeyKind {
@@ -49,6 +123,9 @@ impl KeyKind {
 
 /// Generates a key.
 pub fn generate_key(kind: KeyKind) -> Result<Key, CertError> {
+    if matches!(kind, KeyKind::MlDsa(_)) && !MlDsa::is_in_openssl() {
+        return Err(CertError::unsupported_by_openssl(kind.to_string()));
+    }
     generate_in_provider(kind).map_err(CertError::openssl("generating a key"))
 }
 
@@ -56,12 +133,16 @@ pub fn generate_key(kind: KeyKind) -> Result<Key, CertError> {
 fn generate_in_provider(kind: KeyKind) -> Result<Key, ErrorStack> {
     let mut context = PkeyCtx::new_id(match kind {
         KeyKind::Rsa(_) => Id::RSA,
-        KeyKind::P256 => Id::EC,
+        KeyKind::P256 | KeyKind::P384 | KeyKind::P521 => Id::EC,
+        KeyKind::MlDsa(set) => set.id()?,
     })?;
     context.keygen_init()?;
     match kind {
         KeyKind::Rsa(bits) => context.set_rsa_keygen_bits(bits)?,
         KeyKind::P256 => context.set_ec_paramgen_curve_nid(Nid::X9_62_PRIME256V1)?,
+        KeyKind::P384 => context.set_ec_paramgen_curve_nid(Nid::SECP384R1)?,
+        KeyKind::P521 => context.set_ec_paramgen_curve_nid(Nid::SECP521R1)?,
+        KeyKind::MlDsa(_) => {}
     }
     context.keygen()
 }
@@ -78,11 +159,27 @@ pub fn random<const N: usize>() -> Result<[u8; N], CertError> {
 pub fn kind_of<T: HasPublic>(key: &PKeyRef<T>) -> Option<KeyKind> {
     match key.id() {
         Id::RSA => Some(KeyKind::Rsa(key.bits())),
-        Id::EC => {
-            let curve = key.ec_key().ok()?.group().curve_name();
-            (curve == Some(Nid::X9_62_PRIME256V1)).then_some(KeyKind::P256)
-        }
-        _ => None,
+        Id::EC => match key.ec_key().ok()?.group().curve_name()? {
+            Nid::X9_62_PRIME256V1 => Some(KeyKind::P256),
+            Nid::SECP384R1 => Some(KeyKind::P384),
+            Nid::SECP521R1 => Some(KeyKind::P521),
+            _ => None,
+        },
+        _ => ml_dsa_set(key).map(KeyKind::MlDsa),
+    }
+}
+
+/// Returns the parameter set of an ML-DSA key, and `None` for any other key.
+#[must_use]
+pub fn ml_dsa_set<T>(key: &PKeyRef<T>) -> Option<MlDsa> {
+    MlDsa::ALL.into_iter().find(|set| key.is_a(set.key_type()))
+}
+
+/// Returns the digest for the signatures of a key. ML-DSA signs the message itself.
+pub(super) fn digest_for(key: &Key) -> MessageDigest {
+    match ml_dsa_set(key) {
+        Some(_) => MessageDigest::null(),
+        None => MessageDigest::sha256(),
     }
 }
 
@@ -93,7 +190,7 @@ pub fn kind_of<T: HasPublic>(key: &PKeyRef<T>) -> Option<KeyKind> {
 pub const fn is_strong(key: KeyKind) -> bool {
     match key {
         KeyKind::Rsa(bits) => bits >= 2048,
-        KeyKind::P256 => true,
+        KeyKind::P256 | KeyKind::P384 | KeyKind::P521 | KeyKind::MlDsa(_) => true,
     }
 }
 
@@ -130,7 +227,12 @@ mod tests {
 
     #[test]
     fn generates_the_requested_kind() {
-        for kind in [KeyKind::Rsa(2048), KeyKind::P256] {
+        for kind in [
+            KeyKind::Rsa(2048),
+            KeyKind::P256,
+            KeyKind::P384,
+            KeyKind::P521,
+        ] {
             let key = generate_key(kind).unwrap();
             assert_eq!(kind_of(&key), Some(kind));
         }
@@ -138,7 +240,7 @@ mod tests {
 
     #[test]
     fn other_curve_has_no_kind() {
-        let curve = EcGroup::from_curve_name(Nid::SECP384R1).unwrap();
+        let curve = EcGroup::from_curve_name(Nid::SECP256K1).unwrap();
         let key = PKey::from_ec_key(EcKey::generate(&curve).unwrap()).unwrap();
         assert_eq!(kind_of(&key), None);
     }

@@ -17,6 +17,12 @@ pub const AUTHORITY_NAME: &str = "QNet CA";
 /// (setting `net_nss_qnetd_cn`).
 pub const SERVER_NAME: &str = "Qnetd Server";
 
+/// Returns the name of the file to which `-C` exports the CA with this nickname.
+#[must_use]
+pub fn authority_file(nickname: &str) -> String {
+    format!("qnetd-cacert-{nickname}.crt")
+}
+
 /// Kind of host that holds a certificate database.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Side {

@@ -1,10 +1,10 @@
+use super::certificate::unreadable_key;
 use super::error::CertError;
-use super::key::{Key, is_strong, kind_of};
+use super::key::{Key, digest_for, is_strong, kind_of};
 use super::names::CertifiedName;
 use super::saved_file;
 use openssl::asn1::Asn1Type;
 use openssl::error::ErrorStack;
-use openssl::hash::MessageDigest;
 use openssl::nid::Nid;
 use openssl::pkey::{PKey, Public};
 use openssl::x509::{X509Name, X509NameRef, X509Req, X509ReqBuilder};
@@ -24,7 +24,7 @@ impl Request {
             builder.set_version(0)?;
             builder.set_subject_name(&*subject(name.as_str())?)?;
             builder.set_pubkey(key)?;
-            builder.sign(key, MessageDigest::sha256())?;
+            builder.sign(key, digest_for(key))?;
             Ok(builder.build())
         };
         Ok(Self {
@@ -44,10 +44,10 @@ impl Request {
         let name = certified_name(request.subject_name())?;
         let key = request
             .public_key()
-            .map_err(|_| CertError::Request("its key type is not supported"))?;
+            .map_err(|_| unreadable_key(request.to_text()))?;
         if !kind_of(&key).is_some_and(is_strong) {
             return Err(CertError::Request(
-                "its key must be RSA with at least 2048 bits, or P-256",
+                "its key must be RSA with at least 2048 bits, P-256, P-384, P-521 or ML-DSA",
             ));
         }
         if !request.verify(&key).unwrap_or(false) {
@@ -123,6 +123,7 @@ pub(super) fn certified_name(subject: &X509NameRef) -> Result<CertifiedName, Cer
 mod tests {
     use super::*;
     use crate::certs::{KeyKind, generate_key};
+    use openssl::hash::MessageDigest;
     use openssl::rsa::Rsa;
 
     fn name(name: &str) -> CertifiedName {

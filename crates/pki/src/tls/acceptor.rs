@@ -1,14 +1,17 @@
-use super::context::{context, store_of};
+use super::context::{context, issuers_to_send, store_of};
 use super::fault::{TlsFault, of_client};
 use super::lifetime::Lifetime;
 use super::peer_check::{Dates, PeerCheck, Refused, Why, is_misdated, owned};
 use super::revocations::{Chain, Revocations};
+use super::schemes;
 use super::transport::{Encrypted, PrefixedStream, Transport};
 use crate::certs::{
-    Anchors, CertError, Credential, DenyList, Role, Side, certified_names, fingerprint,
+    Anchors, CertError, Credential, DenyList, Key, Offer, Role, Side, certified_names, fingerprint,
 };
 use libqdevice::base::Fingerprint;
-use openssl::ssl::{Ssl, SslContext, SslVerifyMode};
+use openssl::error::ErrorStack;
+use openssl::ssl::{Ssl, SslContext, SslContextBuilder, SslOptions, SslVerifyMode};
+use openssl::x509::X509;
 use std::collections::BTreeSet;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -18,9 +21,31 @@ use tokio_openssl::SslStream;
 #[derive(Debug, Clone)]
 pub struct Acceptor {
     context: SslContext,
+    /// The certificates of a server that has several. A single one is part of the context.
+    choices: Arc<[Choice]>,
     anchors: Arc<Anchors>,
     ask: ClientCertificate,
     revocations: Revocations,
+}
+
+/// One of several certificates. Each connection gets them separately, because the `openssl` crate
+/// can give a context only one list of issuers for all of its certificates.
+#[derive(Debug)]
+struct Choice {
+    certificate: X509,
+    key: Key,
+    issuers: Vec<X509>,
+}
+
+impl Choice {
+    fn add_to(&self, ssl: &mut Ssl) -> Result<(), ErrorStack> {
+        ssl.set_certificate(&self.certificate)?;
+        ssl.set_private_key(&self.key)?;
+        for issuer in &self.issuers {
+            ssl.add_chain_cert(issuer.clone())?;
+        }
+        Ok(())
+    }
 }
 
 /// Whether clients need a certificate.
@@ -52,7 +77,53 @@ impl Acceptor {
         denied: DenyList,
         ask: ClientCertificate,
     ) -> Result<Self, CertError> {
-        let mut context = context(Side::Server, Some(own), anchors)?;
+        let context = context(Side::Server, Some(own), anchors)?;
+        Self::with_context(context, anchors, denied, ask)
+    }
+
+    /// Like [`Self::new`], but shows each client the first certificate that it supports.
+    pub fn offering(
+        offer: &Offer,
+        denied: DenyList,
+        ask: ClientCertificate,
+    ) -> Result<Self, CertError> {
+        let anchors = &offer.preferred().anchors;
+        if let [only] = offer.offered() {
+            return Self::new(&only.own, anchors, denied, ask)
+                .map_err(|error| error.of_certificate(&only.nickname, &only.own.certificate));
+        }
+        let doing = CertError::openssl("configuring TLS");
+        let mut context = context(Side::Server, None, anchors)?;
+        context.set_options(SslOptions::CIPHER_SERVER_PREFERENCE);
+        let schemes = schemes::of_server(offer.offered());
+        context.set_sigalgs_list(&schemes).map_err(&doing)?;
+        let acceptor = Self::with_context(context, anchors, denied, ask)?;
+        let mut trial = Ssl::new(&acceptor.context).map_err(&doing)?;
+        let mut choices = Vec::new();
+        for one in offer.offered() {
+            let choice = Choice {
+                certificate: one.own.certificate.clone(),
+                key: one.own.key.clone(),
+                issuers: issuers_to_send(&one.anchors, Side::Server),
+            };
+            choice.add_to(&mut trial).map_err(|error| {
+                CertError::openssl("loading it into OpenSSL")(error)
+                    .of_certificate(&one.nickname, &choice.certificate)
+            })?;
+            choices.push(choice);
+        }
+        Ok(Self {
+            choices: choices.into(),
+            ..acceptor
+        })
+    }
+
+    fn with_context(
+        mut context: SslContextBuilder,
+        anchors: &Anchors,
+        denied: DenyList,
+        ask: ClientCertificate,
+    ) -> Result<Self, CertError> {
         let doing = CertError::openssl("configuring TLS");
         context.set_num_tickets(0).map_err(&doing)?;
         // Without a context id, OpenSSL would reject clients that offer an old session instead of
@@ -61,6 +132,7 @@ impl Acceptor {
         let anchors = Arc::new(anchors.clone());
         Ok(Self {
             context: context.build(),
+            choices: Arc::default(),
             revocations: Revocations::new(denied, Arc::clone(&anchors)),
             anchors,
             ask,
@@ -100,6 +172,9 @@ impl Acceptor {
         let internal = |error| TlsFault::internal(error);
         let stream = PrefixedStream::new(transport.plain()?, start);
         let mut ssl = Ssl::new(&self.context).map_err(internal)?;
+        for choice in self.choices.iter() {
+            choice.add_to(&mut ssl).map_err(internal)?;
+        }
         let check = PeerCheck::new(Arc::clone(&self.anchors));
         match self.ask {
             ClientCertificate::NotAsked => ssl.set_verify(SslVerifyMode::NONE),

@@ -1,6 +1,7 @@
 use super::context::context;
 use super::fault::TlsFault;
 use super::peer_check::{Dates, PeerCheck, Why};
+use super::schemes;
 use super::transport::{Encrypted, PrefixedStream, Transport};
 use crate::certs::{Anchors, CertError, Credential, Side, certified_names};
 use openssl::ssl::{Ssl, SslContext, SslVerifyMode};
@@ -39,9 +40,14 @@ impl Connector {
         anchors: &Anchors,
         server_name: &str,
     ) -> Result<Self, CertError> {
-        let context = context(Side::Node, own, anchors)?.build();
+        let mut context = context(Side::Node, own, anchors)?;
+        if let Some(list) = schemes::of_node(own, anchors) {
+            context
+                .set_sigalgs_list(&list)
+                .map_err(CertError::openssl("configuring TLS"))?;
+        }
         Ok(Self {
-            context,
+            context: context.build(),
             anchors: Arc::new(anchors.clone()),
             server_name: server_name.to_owned(),
             has_certificate: own.is_some(),

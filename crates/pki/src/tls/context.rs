@@ -3,6 +3,7 @@ use openssl::error::ErrorStack;
 use openssl::ssl::{
     SslContextBuilder, SslMethod, SslMode, SslOptions, SslSessionCacheMode, SslVersion,
 };
+use openssl::x509::X509;
 use openssl::x509::store::{X509Store, X509StoreBuilder};
 use openssl::x509::verify::X509VerifyFlags;
 
@@ -28,8 +29,12 @@ pub(super) fn context(
         context
             .set_certificate(&own.certificate)
             .and_then(|()| context.set_private_key(&own.key))
-            .and_then(|()| send_issuers(&mut context, anchors, side))
             .map_err(CertError::openssl(UNUSABLE))?;
+        for issuer in issuers_to_send(anchors, side) {
+            context
+                .add_extra_chain_cert(issuer)
+                .map_err(CertError::openssl(UNUSABLE))?;
+        }
     }
     Ok(context)
 }
@@ -73,26 +78,23 @@ pub(super) fn store_of(anchors: &Anchors) -> Result<X509Store, ErrorStack> {
     Ok(store.build())
 }
 
-/// Sends the intermediate CAs along with our certificate, because the peer may only have the root.
+/// Returns the intermediate CAs to send with our certificate, as the peer may only have the root.
 ///
 /// A server always sends its direct issuer, because a node identifies the server by that CA even if
 /// it only trusts the server's own certificate. A node sends no root, because decoding one takes a
 /// fifth of the server's time for the handshake.
-fn send_issuers(
-    context: &mut SslContextBuilder,
-    anchors: &Anchors,
-    side: Side,
-) -> Result<(), ErrorStack> {
+pub(super) fn issuers_to_send(anchors: &Anchors, side: Side) -> Vec<X509> {
+    let mut issuers = Vec::new();
     for (index, issuer) in anchors.own_issuers().iter().enumerate() {
         let certificate = &issuer.certificate;
         let identifies_server = side == Side::Server
             && index == 0
             && anchors.iter().any(|trusted| trusted == certificate);
         if identifies_server || !issued_by(certificate, certificate) {
-            context.add_extra_chain_cert(certificate.clone())?;
+            issuers.push(certificate.clone());
         }
     }
-    Ok(())
+    issuers
 }
 
 const UNUSABLE: &str = "loading the certificate for TLS (the system's crypto policy must accept it, so enrolling again with a \

@@ -1,6 +1,6 @@
 use super::peer_check::shown_name;
 use crate::certs::{
-    Anchors, Credential, Description, Role, Side, certified_names, renewal_command,
+    Anchors, Credential, Description, Offer, Role, Side, certified_names, renewal_command,
 };
 use libqdevice::base::shell_word;
 use libqdevice::report::{Certificate, Moment};
@@ -50,6 +50,17 @@ impl Lifetime {
             .map(|anchor| Self::of(anchor, Role::Authority, side))
             .chain(own.map(|own| Self::of(&own.certificate, role, side)))
             .collect()
+    }
+
+    /// Like [`Self::in_use`], for all certificates of a server.
+    pub fn of_server(offer: &Offer) -> Vec<Self> {
+        let mut all: Vec<Self> = Vec::new();
+        for one in offer.offered() {
+            let mut new = Self::in_use(&one.anchors, Some(&one.own), Side::Server);
+            new.retain(|new| all.iter().all(|old| old.certificate != new.certificate));
+            all.append(&mut new);
+        }
+        all
     }
 
     /// Returns a warning if the certificate has expired or expires within 30 days.

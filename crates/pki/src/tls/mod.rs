@@ -18,6 +18,7 @@ mod handshakes;
 mod lifetime;
 mod peer_check;
 mod revocations;
+mod schemes;
 mod transport;
 mod watch;
 

@@ -1,7 +1,8 @@
 use super::module::{Access, Softoken, StartError, nss_error, quoted};
 use super::sqlite::{MAGIC, find_damage, is_interrupted, is_locked};
-use crate::certs::CertError;
+use crate::certs::{CertError, MlDsa};
 use cryptoki::error::{Error, RvError};
+use cryptoki::mechanism::MechanismType;
 use cryptoki::session::{Session, UserType};
 use cryptoki::types::AuthPin;
 use std::fs::{self, File};
@@ -17,7 +18,7 @@ use zeroize::Zeroizing;
 pub struct Database {
     // Fields are dropped in this order: the session must end before the library is finalized.
     session: Session,
-    _library: Softoken,
+    library: Softoken,
     dir: PathBuf,
 }
 
@@ -104,7 +105,7 @@ impl Database {
             .map_err(&failed)?;
         Ok(Self {
             session,
-            _library: library,
+            library,
             dir: dir.to_owned(),
         })
     }
@@ -166,6 +167,25 @@ impl Database {
         move |error| find_damage(&self.dir).unwrap_or_else(|| nss_error(operation)(error))
     }
 
+    /// Fails if this version of NSS cannot store ML-DSA keys.
+    pub(super) fn check_ml_dsa(&self, set: MlDsa) -> Result<(), CertError> {
+        let context = self.library.context();
+        let mechanisms = context.get_mechanism_list(self.library.slot()?);
+        let mechanisms = mechanisms.map_err(nss_error("listing the algorithms of NSS"))?;
+        if mechanisms.contains(&MechanismType::ML_DSA) {
+            return Ok(());
+        }
+        let library = match context.get_library_info() {
+            Ok(info) => {
+                let version = info.library_version();
+                format!("NSS {}.{}", version.major(), version.minor())
+            }
+            Err(_) => "NSS".to_owned(),
+        };
+        let key = set.name().to_owned();
+        Err(CertError::KeyType { key, library })
+    }
+
     fn start(at: &Path, dir: &Path, access: Access) -> Result<Self, StartError> {
         let library = Softoken::start(at, access)?;
         Self::log_in(library, dir, access).map_err(StartError::Failed)
@@ -199,7 +219,7 @@ impl Database {
         }
         Ok(Self {
             session,
-            _library: library,
+            library,
             dir: dir.to_owned(),
         })
     }

@@ -1,8 +1,9 @@
 use super::database::Database;
-use crate::certs::CertError;
 use crate::certs::pkcs12::der;
+use crate::certs::{CertError, MlDsa, ml_dsa_set, public_key};
 use cryptoki::object::{
-    Attribute, AttributeType, CertificateType, KeyType, ObjectClass, ObjectHandle,
+    Attribute, AttributeType, CertificateType, KeyType, MlDsaParameterSetType, ObjectClass,
+    ObjectHandle,
 };
 use openssl::asn1::Asn1IntegerRef;
 use openssl::bn::BigNumContext;
@@ -31,6 +32,15 @@ impl Stored {
             .not_after()
             .compare(self.certificate.not_after());
         order.unwrap_or(Ordering::Equal)
+    }
+
+    /// Orders CAs by their creation. Within one second, the counter of the C scripts decides.
+    pub fn oldest_first(&self, other: &Self) -> Ordering {
+        let (one, other) = (&self.certificate, &other.certificate);
+        let order = one.not_before().compare(other.not_before());
+        order
+            .unwrap_or(Ordering::Equal)
+            .then_with(|| one.serial_number().cmp(other.serial_number()))
     }
 }
 
@@ -86,9 +96,7 @@ impl Database {
         certificate: &X509Ref,
         nickname: &str,
     ) -> Result<(), CertError> {
-        let public = certificate
-            .public_key()
-            .map_err(CertError::openssl("reading the certificate's key"))?;
+        let public = public_key(certificate)?;
         let value = map_openssl(certificate.to_der())?;
         let [issuer, serial] = issuer_and_serial(certificate)?;
         let template = [
@@ -180,13 +188,18 @@ impl Database {
     }
 }
 
-/// Returns the id that links a certificate to its keys: SHA-1 of the RSA modulus or the curve
-/// point. [NSS lib/pk11wrap, `PK11_MakeIDFromPubKey`]
+/// Returns the id that links a certificate to its keys: SHA-1 of the RSA modulus, the curve
+/// point or the ML-DSA public key. [NSS lib/pk11wrap, `PK11_MakeIDFromPubKey`]
 pub(super) fn key_id<T: HasPublic>(key: &PKeyRef<T>) -> Result<Vec<u8>, CertError> {
     let value = match key.id() {
         Id::RSA | Id::RSA_PSS => map_openssl(key.rsa())?.n().to_vec(),
         Id::EC => point(key)?,
-        _ => return Err(CertError::Unsupported("a key that is neither RSA nor EC")),
+        _ if ml_dsa_set(key).is_some() => map_openssl(key.raw_public_key())?,
+        _ => {
+            return Err(CertError::Unsupported(
+                "TLS with an NSS key other than RSA, EC or ML-DSA",
+            ));
+        }
     };
     Ok(openssl::sha::sha1(&value).to_vec())
 }
@@ -228,6 +241,18 @@ fn public_values<T: HasPublic>(key: &PKeyRef<T>) -> Result<Vec<Attribute>, CertE
             Attribute::KeyType(KeyType::RSA),
             Attribute::Modulus(key.n().to_vec()),
             Attribute::PublicExponent(key.e().to_vec()),
+        ]);
+    }
+    if let Some(set) = ml_dsa_set(key) {
+        let set = match set {
+            MlDsa::Set44 => MlDsaParameterSetType::ML_DSA_44,
+            MlDsa::Set65 => MlDsaParameterSetType::ML_DSA_65,
+            MlDsa::Set87 => MlDsaParameterSetType::ML_DSA_87,
+        };
+        return Ok(vec![
+            Attribute::KeyType(KeyType::ML_DSA),
+            Attribute::ParameterSet(set.into()),
+            Attribute::Value(map_openssl(key.raw_public_key())?),
         ]);
     }
     let curve: &[u8] = match map_openssl(key.ec_key())?.group().curve_name() {

@@ -6,7 +6,7 @@ use super::database::Database;
 use super::module::nss_error;
 use super::objects::{NSS_DB, P256, key_id, map_openssl, point, raw};
 use crate::certs::key::{Key, random};
-use crate::certs::{CertError, KeyKind, generate_key};
+use crate::certs::{CertError, KeyKind, generate_key, ml_dsa_set};
 use cryptoki::mechanism::Mechanism;
 use cryptoki::mechanism::elliptic_curve::{EcKdf, Ecdh1DeriveParams};
 use cryptoki::object::{Attribute, AttributeType, KeyType, ObjectClass, ObjectHandle};
@@ -49,14 +49,19 @@ impl Database {
 
     /// Returns the private key of a certificate. `None` if the database does not have it.
     pub fn private_key_of(&self, certificate: &X509Ref) -> Result<Option<Key>, CertError> {
-        let public = certificate
-            .public_key()
-            .map_err(CertError::openssl("reading the certificate's key"))?;
+        let public = crate::certs::public_key(certificate)?;
+        if let Some(set) = ml_dsa_set(&public) {
+            self.check_ml_dsa(set)?;
+        }
         self.private_key(&public)
     }
 
     /// Stores a private key and its public key. Does nothing if the private key already exists.
     pub fn import_key(&self, key: &Key) -> Result<(), CertError> {
+        let ml_dsa = ml_dsa_set(key);
+        if let Some(set) = ml_dsa {
+            self.check_ml_dsa(set)?;
+        }
         if self.find_private_key(key)?.is_some() {
             return Ok(());
         }
@@ -80,6 +85,9 @@ impl Database {
         ];
         if key.id() == Id::RSA {
             template.push(Attribute::KeyType(KeyType::RSA));
+        } else if ml_dsa.is_some() {
+            template.push(Attribute::KeyType(KeyType::ML_DSA));
+            template.push(raw(NSS_DB, map_openssl(key.raw_public_key())?));
         } else {
             template.push(Attribute::KeyType(KeyType::EC));
             template.push(raw(NSS_DB, point(key)?));
@@ -249,7 +257,13 @@ mod tests {
 
     #[test]
     fn stored_key_can_be_read_back() {
-        for kind in [KeyKind::Rsa(2048), KeyKind::Rsa(3072), KeyKind::P256] {
+        for kind in [
+            KeyKind::Rsa(2048),
+            KeyKind::Rsa(3072),
+            KeyKind::P256,
+            KeyKind::P384,
+            KeyKind::P521,
+        ] {
             let Some(dir) = Scratch::with_database() else {
                 return;
             };
