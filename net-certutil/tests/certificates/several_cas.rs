@@ -294,3 +294,45 @@ fn certs_commands_cover_the_second_ca() {
     }
     restarted.daemon.wait_for_log("is revoked");
 }
+
+const BACKUP: &str = "/etc/corosync/backup.tar";
+
+fn restore(from: &Host, to: &Host) -> crate::host::RunResult {
+    fs::copy(from.path("backup.tar"), to.path("backup.tar")).unwrap();
+    to.run(OURS.server, &["--restore", BACKUP])
+}
+
+#[test]
+fn restore_covers_all_cas() {
+    let Some(host) = Host::with_scripts() else {
+        return;
+    };
+    // Neither has the usual nicknames.
+    host.run_ok(OURS.server, &["-i", "-C", "First CA", "-S", "First Cert"]);
+    let older = host.clone_host();
+    let rival = host.clone_host();
+    add(&host, "Second", RSA);
+    let node = node_of(&host, "Second CA");
+    host.run_ok(OURS.server, &["--backup", BACKUP]);
+    for target in [Host::new().unwrap(), older] {
+        let result = restore(&host, &target);
+        assert_eq!(result.exit, Some(0), "{result:?}");
+        assert_eq!(listed(&target, "fingerprint"), listed(&host, "fingerprint"));
+        let files = target.files("qnetd/nssdb");
+        assert_eq!(files["qnetd-cacert-Second CA.crt"], "644 0:0 filled");
+        let server = start(target, &["Second Cert", "First Cert"]).unwrap();
+        assert_accepted(&node, &[&server]);
+        assert_healthy(&server);
+        node_of(&server.host, "Second CA");
+    }
+    add(&rival, "Second", EC);
+    let own = offer(&rival, &["Second Cert"]).identity();
+    let result = restore(&host, &rival);
+    assert!(
+        result.exit == Some(1) && result.err.contains("different CAs"),
+        "{result:?}"
+    );
+    assert_eq!(offer(&rival, &["Second Cert"]).identity(), own);
+    rival.run_ok("mv", &[SERVER_DB, "/etc/corosync/old"]);
+    assert_eq!(restore(&host, &rival).exit, Some(0));
+}

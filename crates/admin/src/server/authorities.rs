@@ -90,6 +90,20 @@ pub(super) fn server_nicknames(dir: &Path) -> Result<BTreeSet<String>, CertError
     Ok(all.into_iter().map(|one| one.nickname).collect())
 }
 
+/// Fails unless the database has a certificate that a server can use, whatever its nickname.
+pub(super) fn check_server_certificate(dir: &Path) -> Result<(), CertError> {
+    let check = |nickname: &str| Offer::load(dir, &[nickname.to_owned()]).map(drop);
+    let usual = check(SERVER_NICKNAME);
+    if usual.is_err()
+        && server_nicknames(dir)?
+            .iter()
+            .any(|other| check(other).is_ok())
+    {
+        return Ok(());
+    }
+    usual
+}
+
 /// Returns the wanted certificates, with a renewed one before its predecessor.
 fn matching(dir: &Path, is_wanted: impl Fn(&Stored) -> bool) -> Result<Vec<Stored>, CertError> {
     let mut found = Database::open(dir, Access::Read)?.certificates()?;

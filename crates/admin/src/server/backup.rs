@@ -5,7 +5,7 @@
 //! the tokens nor saved votes.
 
 use crate::server::archive::{self, Backup, Files};
-use crate::server::authorities::existing_authority;
+use crate::server::authorities::{check_server_certificate, existing_authority};
 use crate::server::database_dir::{self, FILES, is_ours, server_dir};
 use crate::server::host_files::{self, HostFiles};
 use crate::server::joined::JoinedDir;
@@ -15,12 +15,10 @@ use crate::server::site::ArbiterSite;
 use crate::shared::failure::Failure;
 use crate::shared::files::{MAX_SIZE, lock, names_in};
 use crate::shared::inventory::read_crls;
-use chrono::Utc;
 use libqdevice::base::shell_word;
 use qdevice_health::events::EventKind;
 use qdevice_pki::certs::{
-    AUTHORITY_FILE, CertError, Database, DenyList, Identity, LockedDir, MOVED_SUFFIX,
-    SERVER_NICKNAME, Side,
+    AUTHORITY_FILE, CertError, Database, DenyList, LockedDir, MOVED_SUFFIX, Side,
 };
 use qdevice_system::lock_file::{LockFile, lock_directory};
 use qdevice_system::problem::Problem;
@@ -368,7 +366,7 @@ fn read_files(dir: &Path) -> Result<(Files, Vec<String>), CertError> {
 
 /// Fails if a file that a server needs is missing or damaged.
 pub(super) fn check_usable(dir: &Path) -> Result<(), CertError> {
-    Identity::load(dir, SERVER_NICKNAME, Side::Server, Utc::now())?.own?;
+    check_server_certificate(dir)?;
     existing_authority(dir).map(drop)
 }
 

@@ -20,9 +20,7 @@ use crate::shared::other_files::other_file;
 use chrono::Utc;
 use libqdevice::base::shell_word;
 use qdevice_health::events::EventKind;
-use qdevice_pki::certs::{
-    AUTHORITY_FILE, CertError, Database, FileOwner, Filter, LockedDir, certificate_der,
-};
+use qdevice_pki::certs::{CertError, Database, FileOwner, Filter, LockedDir, certificate_der};
 use qdevice_system::durable;
 use rustix::fs::OFlags;
 use std::fs::{self, File};
@@ -204,7 +202,11 @@ fn unpack(files: &Files, new: &Path, dir: &Path, owner: Owner) -> Result<(), Fai
             continue;
         }
         let path = below.join(&name);
-        let mode = if name == AUTHORITY_FILE { 0o644 } else { 0o640 };
+        let mode = if name.starts_with("qnetd-cacert") {
+            0o644
+        } else {
+            0o640
+        };
         create(&path, bytes).map_err(failed)?;
         give(&path, owner.with_mode(mode)).map_err(failed)?;
     }
