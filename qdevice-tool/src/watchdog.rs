@@ -56,7 +56,7 @@ pub(crate) fn shortfall(
     };
     let needed = sync.div_ceil(1000) + MARGIN;
     let twice = needed * 2;
-    let delay = delay_start(sbd, fencing_time(twice, sync_timeout, None));
+    let delay = delay_start(sbd, fencing_time(twice, sync_timeout, None), None);
     // If a disk cannot be read, the running sbd still shows that it has disks.
     let fix = match sbd.configured.as_ref().or(watchdog.as_ref()) {
         Ok(configured) if sbd.configured.is_ok() && fits(configured) => {
@@ -98,19 +98,40 @@ pub(crate) fn fencing_time(reset_wait: u64, sync_timeout: Millis, ring_ms: Optio
     before.div_ceil(1000).saturating_add(reset_wait)
 }
 
-/// Returns the step that delays the start of sbd for longer than `fencing_time`. It keeps a delay
-/// that is longer already.
-pub(crate) fn delay_start(sbd: &Sbd, fencing_time: u64) -> Step {
+/// Returns the step that delays the start of Pacemaker for longer than `fencing_time`. It keeps a
+/// delay that is longer already. `limit` is the start limit of sbd, if that is known.
+pub(crate) fn delay_start(sbd: &Sbd, fencing_time: u64, limit: Option<u64>) -> Step {
+    const MANUAL: &str = "on every node (see SBD in cluster-tools.md in the manual)";
+    let file = sbd.file.display();
     let round = (fencing_time / 30 + 1).saturating_mul(30);
-    let delay = round.max(sbd.delay.unwrap_or(0));
-    // crmsh requires a limit of at least 1.2 times the delay.
-    let limit = delay.saturating_add(delay / 4);
+    let present = sbd.delay.unwrap_or(0);
+    let limit = limit.unwrap_or(PACKAGED_START_LIMIT);
+    if sbd.has_crmsh {
+        let undo = if present >= limit {
+            format!("set SBD_DELAY_START=no in {file}, and ")
+        } else {
+            String::new()
+        };
+        let limit = round.saturating_add(60);
+        return Step::ByHand(format!(
+            "{undo}put ExecStartPre=/bin/sleep {round} and TimeoutStartSec={limit} in a drop-in for \
+             pacemaker.service {MANUAL}, because crmsh resets SBD_DELAY_START"
+        ));
+    }
+    let delay = round.max(present);
+    let longer_limit = if delay >= limit {
+        let limit = delay.saturating_add(delay / 4);
+        format!("TimeoutStartSec={limit} in a drop-in for sbd.service and ")
+    } else {
+        String::new()
+    };
     Step::ByHand(format!(
-        "set TimeoutStartSec={limit} in a drop-in for sbd.service and SBD_DELAY_START={delay} in \
-         {} on every node (see SBD in cluster-tools.md in the manual)",
-        sbd.file.display()
+        "set {longer_limit}SBD_DELAY_START={delay} in {file} {MANUAL}"
     ))
 }
+
+/// The start limit of sbd in `dist/sbd-start-limit.conf`, in seconds.
+const PACKAGED_START_LIMIT: u64 = 150;
 
 /// Sum of corosync's default `token` and `consensus` with two nodes.
 const DEFAULT_RING_MS: u64 = 6600;
@@ -136,6 +157,7 @@ mod tests {
                 file: "/etc/default/sbd".into(),
                 is_file_newer: false,
                 delay: None,
+                has_crmsh: false,
                 running: None,
                 configured: watchdog.clone(),
             };
@@ -155,6 +177,7 @@ mod tests {
             file: "/etc/default/sbd".into(),
             is_file_newer: false,
             delay: None,
+            has_crmsh: false,
             running: Some(running.clone()),
             configured: Err(Unknown("/dev/first does not answer".to_owned())),
         };

@@ -162,6 +162,7 @@ struct MachineQuestions {
     is_daemon_masked: Question<bool>,
     pacemaker: Question<Known<Pacemaker>>,
     sbd_start_limit: Question<Option<u64>>,
+    pacemaker_delay: Question<u64>,
     /// Whether the shared file exists, and whether HA manages a guest.
     proxmox: Question<(bool, bool)>,
 }
@@ -184,6 +185,9 @@ impl MachineQuestions {
             }),
             pacemaker: ask("Pacemaker", Pacemaker::look),
             sbd_start_limit: ask("the sbd unit", || SbdFiles::default().start_limit()),
+            pacemaker_delay: ask("the Pacemaker unit", || {
+                SbdFiles::default().pacemaker_delay()
+            }),
             proxmox: ask("/etc/pve", || {
                 let resources = fs::read_to_string("/etc/pve/ha/resources.cfg");
                 (
@@ -210,6 +214,7 @@ impl MachineQuestions {
             last_versions: BTreeMap::new(),
             pacemaker: known(self.pacemaker),
             sbd_start_limit: self.sbd_start_limit.answer().ok().flatten(),
+            pacemaker_delay: self.pacemaker_delay.answer().unwrap_or(0),
             has_proxmox_ha,
             file_tests: Vec::new(),
         }

@@ -75,15 +75,17 @@ pub(super) fn check_start(situation: &Situation) -> Option<Finding> {
     let view = situation.view();
     let ring_ms = view.and_then(|view| Some(view.token_ms? + view.consensus_ms?));
     let fencing = fencing_time(watchdog.reset_wait(), config.sync_timeout, ring_ms);
+    let total = delay.saturating_add(situation.machine.pacemaker_delay);
     let text = match situation.machine.sbd_start_limit {
         Some(limit) if delay >= limit => format!(
             "sbd delays its start by {delay} s, but systemd only waits {limit} s for it, so \
              neither sbd nor Pacemaker will start after a reboot"
         ),
-        _ if delay <= fencing && may_fence(situation, watchdog) => {
-            let start = match delay {
+        _ if total <= fencing && may_fence(situation, watchdog) => {
+            let start = match total {
                 0 => "sbd does not delay its start".to_owned(),
-                _ => format!("sbd delays its start by {delay} s"),
+                _ if total == delay => format!("sbd delays its start by {delay} s"),
+                _ => format!("The start of Pacemaker is delayed by {total} s"),
             };
             format!(
                 "{start}, but fencing can take {fencing} s. If this node reboots quickly, it can \
@@ -92,7 +94,7 @@ pub(super) fn check_start(situation: &Situation) -> Option<Finding> {
         }
         _ => return None,
     };
-    let fix = Fix::new([delay_start(sbd, fencing)]);
+    let fix = Fix::new([delay_start(sbd, fencing, situation.machine.sbd_start_limit)]);
     Some(Finding::warning(Code::Timeouts, text, fix))
 }
 

@@ -53,6 +53,8 @@ pub(crate) struct Machine {
     pub(crate) pacemaker: Known<Pacemaker>,
     /// Seconds after which systemd ends a start of sbd. `None` without a known limit.
     pub(crate) sbd_start_limit: Option<u64>,
+    /// Seconds for which the unit of Pacemaker sleeps, after the delay of sbd.
+    pub(crate) pacemaker_delay: u64,
     /// Whether Proxmox VE manages guests with HA.
     pub(crate) has_proxmox_ha: bool,
     /// Results of the checks of heuristics commands, hooks and option files.

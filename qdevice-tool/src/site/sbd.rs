@@ -23,6 +23,8 @@ pub(crate) struct SbdFiles {
     pub(crate) pid: PathBuf,
     /// Link that exists while sbd starts with corosync.
     pub(crate) link: PathBuf,
+    /// The program of crmsh.
+    pub(crate) crmsh: PathBuf,
 }
 
 impl Default for SbdFiles {
@@ -31,6 +33,7 @@ impl Default for SbdFiles {
             conf: conf_file(Path::new("/etc")),
             pid: PID_FILE.into(),
             link: "/etc/systemd/system/corosync.service.requires/sbd.service".into(),
+            crmsh: "/usr/sbin/crm".into(),
         }
     }
 }
@@ -60,6 +63,9 @@ pub(crate) struct Sbd {
     /// Seconds by which sbd delays its next start, and with it that of Pacemaker. `None` if
     /// `configured` is unknown.
     pub(crate) delay: Option<u64>,
+    /// Whether crmsh is installed. It resets the delay and the start limit of sbd whenever it adds
+    /// or removes a node or the device. [crmsh: `adjust_properties` in bootstrap.py]
+    pub(crate) has_crmsh: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -90,6 +96,19 @@ impl SbdFiles {
         }
         let property = output_of("systemctl", &["show", "--property=TimeoutStartUSec", "sbd"]);
         time_span(property.ok()?.strip_prefix("TimeoutStartUSec=")?)
+    }
+
+    /// Returns the seconds for which the unit of Pacemaker sleeps before it starts. It is 0 without
+    /// sbd.
+    pub(crate) fn pacemaker_delay(&self) -> u64 {
+        if !self.conf.exists() {
+            return 0;
+        }
+        let property = output_of(
+            "systemctl",
+            &["show", "--property=ExecStartPre", "pacemaker"],
+        );
+        property.map_or(0, |commands| time_of_sleeps(&commands))
     }
 }
 
@@ -137,6 +156,7 @@ impl Sbd {
             is_file_newer,
             configured,
             delay,
+            has_crmsh: files.crmsh.exists(),
         })
     }
 
@@ -272,6 +292,20 @@ fn time_span(text: &str) -> Option<u64> {
     text.split_whitespace().map(seconds).sum()
 }
 
+/// Adds up the calls of `sleep` among the commands that systemd prints for a unit.
+fn time_of_sleeps(commands: &str) -> u64 {
+    let time = |field: &str| {
+        let (program, time) = field.trim().strip_prefix("argv[]=")?.split_once(' ')?;
+        Path::new(program)
+            .ends_with("sleep")
+            .then(|| seconds(time))?
+    };
+    commands
+        .split(';')
+        .filter_map(time)
+        .fold(0, u64::saturating_add)
+}
+
 fn watches_cluster(text: &str) -> bool {
     let is_off = variable(text, "SBD_PACEMAKER")
         .is_some_and(|value| ["no", "n", "false", "off", "0"].contains(&&*value.to_lowercase()));
@@ -336,6 +370,14 @@ const FIRST_WATCHERS: Duration = Duration::from_secs(1);
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn finds_sleeps_among_the_commands_of_a_unit() {
+        let command = |line| format!("ExecStartPre={{ path=/bin/x ; argv[]={line} ; pid=0 }}\n");
+        let all = ["/bin/sleep 100", "/bin/echo 7", "sleep 1m"].map(command);
+        assert_eq!(time_of_sleeps(&all.concat()), 160);
+        assert_eq!(time_of_sleeps(""), 0);
+    }
     use std::os::unix::fs::symlink;
 
     #[test]

@@ -34,10 +34,50 @@ follows_sbd_guide() { # HEADING DEFAULT_START_LIMIT
     [ -z "$disk" ] || exec {holder}<&-
 }
 
+# pcs copies the delay to the new node, but no drop-in.
+sbd_gets_node_with_pcs() {
+    local machines="server node1 node2 node3" name token disk=''
+    say "pcs adds a node to a cluster with SBD"
+    machines_have pcs pacemaker-cli-utils pacemaker sbd fence-agents || return
+    fresh_machines || return
+    for name in node1 node2 node3; do
+        confine_sbd $name 2>/dev/null || return
+        step $name 'apt-get install -y -q corosync-qdevice'
+    done
+    step server 'apt-get install -y -q corosync-qnetd'
+    sbd_cluster
+    makes_token
+    follow "$tools" SBD
+    leads_to_vote "$tools" 'SBD without a disk'
+    tries=240 soon "Pacemaker runs on both nodes" both_online
+    step node3 'pcs cluster destroy'
+    for name in node1 node2; do documented $name 'corosync-qdevice-tool remove' "$tasks"; done
+    step node1 'pcs host auth node3 -u hacluster'
+    step node1 'pcs property set no-quorum-policy=suicide'
+    step node1 'pcs cluster node add node3 watchdog=/dev/null --no-watchdog-validation'
+    check "the guide has the next command" grep -F 'pcs cluster start NODE --request-timeout=180' "$here/../../$tasks"
+    step node1 'pcs cluster start node3 --request-timeout=180'
+    documented server 'corosync-qnetd-tool token --add CLUSTER' "$tasks"
+    token=$(token_in_output)
+    for name in node1 node2 node3; do step $name "$tool join $token --algorithm lms"; done
+    check "node3 has the delay" on node3 'grep -x SBD_DELAY_START=120 /etc/default/sbd'
+    has_three_nodes
+}
+
+has_three_nodes() {
+    local name
+    tries=240 soon "Pacemaker runs on all nodes" on node3 'crm_mon -1 | grep "Online:.*node1 node2 node3"'
+    tries=120 soon "all nodes have the vote" votes 3
+    for name in node1 node2 node3; do
+        check "the doctor of $name accepts the delay" doctor_lacks $name "$tool" '.code == "timeouts"'
+    done
+    lan_down
+}
+
 # The machines share the kernel of the host, so sbd gets /dev/null as its watchdog, and neither it
 # nor Pacemaker may reboot. With -ZZ, sbd only logs that it would reset its node.
 confine_sbd() { # NODE
-    on "$1" 'cd /lib/systemd/system && mkdir sbd.service.d pacemaker.service.d &&
+    on "$1" 'cd /lib/systemd/system && mkdir -p sbd.service.d pacemaker.service.d &&
         printf "%s\n" [Service] "CapabilityBoundingSet=~CAP_SYS_BOOT CAP_SYS_ADMIN CAP_SYS_NICE CAP_SYS_RAWIO" |
             tee sbd.service.d/trial.conf >pacemaker.service.d/trial.conf &&
         printf "%s\n" ExecStart= "ExecStart=env SBD_MOVE_TO_ROOT_CGROUP=no /usr/sbin/sbd -ZZ -R \$SBD_OPTS -p /run/sbd.pid watch" \
@@ -99,13 +139,15 @@ rejoins_after_reboot() {
 }
 
 warns_about_start() {
+    local own=/etc/systemd/system/sbd.service.d/override.conf
     say "A delay that is too short, and one that is too long for systemd"
     step node1 'echo SBD_DELAY_START=yes >>/etc/default/sbd'
     only_warns 'delays its start by 70 s, but fencing can take'
-    step node1 'rm -r /etc/systemd/system/sbd.service.d && systemctl daemon-reload'
+    step node1 "mkdir -p ${own%/*} && printf '[Service]\nTimeoutStartSec=90\n' >$own && systemctl daemon-reload"
     only_warns 'TimeoutStartSec=150 in a drop-in for sbd.service'
     step node1 'echo SBD_DELAY_START=120 >>/etc/default/sbd'
     only_warns 'delays its start by 120 s, but systemd'
+    step node1 "rm $own && systemctl daemon-reload"
     nodes=node1 follow "$tools" SBD
     check "the guide ends the warning" doctor_lacks node1 "$tool" true
 }

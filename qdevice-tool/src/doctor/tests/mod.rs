@@ -41,6 +41,7 @@ pub(crate) fn situation_of(site: Site, file: CorosyncConf) -> Situation {
             last_versions: BTreeMap::new(),
             pacemaker: Ok(Pacemaker::Unused),
             sbd_start_limit: None,
+            pacemaker_delay: 0,
             has_proxmox_ha: false,
             file_tests: Vec::new(),
         },
@@ -125,6 +126,7 @@ impl Node {
                 verified_arbiters: [].into(),
             },
             sbd: Sbd::look(&SbdFiles {
+                crmsh: "/no/such/crm".into(),
                 conf: place("sbd"),
                 pid: place("sbd.pid"),
                 link: place("sbd.service"),

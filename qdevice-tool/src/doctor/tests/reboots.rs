@@ -27,6 +27,7 @@ fn with_pacemaker(mut situation: Situation, policy: QuorumPolicy, standby: &[u32
 fn with_sbd(watchdog: Result<Watchdog, Unknown>) -> Situation {
     let mut situation = healthy();
     situation.site.sbd = Some(Sbd {
+        has_crmsh: false,
         file: "/etc/default/sbd".into(),
         running: Some(watchdog.clone()),
         is_file_newer: false,

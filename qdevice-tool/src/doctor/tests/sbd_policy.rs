@@ -104,10 +104,17 @@ fn start_warning(situation: &Situation) -> Option<String> {
 
 #[test]
 fn delay_must_outlast_fencing_and_fit_the_unit() {
+    let unit = include_str!("../../../../dist/sbd-start-limit.conf");
+    assert!(unit.ends_with("\nTimeoutStartSec=150\n"), "{unit}");
     let of_guide = "TimeoutStartSec=150 in a drop-in for sbd.service and SBD_DELAY_START=120 in";
     for (delay, limit, words) in [
         (0, Some(90), &["fencing can take 107 s", of_guide][..]),
-        (107, None, &["fencing can take 107 s", of_guide]),
+        (
+            107,
+            None,
+            &["fencing can take 107 s", "set SBD_DELAY_START=120"],
+        ),
+        (0, Some(150), &["set SBD_DELAY_START=120"]),
         (70, Some(45), &["systemd only waits 45 s", of_guide]),
         (200, Some(200), &["Sec=250", "SBD_DELAY_START=200"]),
         (108, None, &[]),
@@ -116,6 +123,36 @@ fn delay_must_outlast_fencing_and_fit_the_unit() {
         let mut situation = cluster(2, QuorumPolicy::Stop);
         situation.site.sbd.as_mut().unwrap().delay = Some(delay);
         situation.machine.sbd_start_limit = limit;
+        let warning = start_warning(&situation);
+        assert_eq!(warning.is_none(), words.is_empty(), "{delay}: {warning:?}");
+        for word in words {
+            assert!(warning.as_ref().unwrap().contains(word), "{warning:?}");
+        }
+    }
+}
+
+/// crmsh sets 76 s and a limit of 91 s on a virtual machine, and no delay on a physical one.
+#[test]
+fn crmsh_needs_delay_in_pacemaker_unit() {
+    let of_guide =
+        "put ExecStartPre=/bin/sleep 120 and TimeoutStartSec=180 in a drop-in for pacemaker";
+    for (delay, of_unit, words) in [
+        (
+            76,
+            0,
+            &["by 76 s, but fencing can take 107 s", of_guide][..],
+        ),
+        (0, 0, &[of_guide]),
+        (0, 60, &["Pacemaker is delayed by 60 s", of_guide]),
+        (120, 0, &["only waits 91 s", "SBD_DELAY_START=no", of_guide]),
+        (76, 120, &[]),
+        (0, 120, &[]),
+    ] {
+        let mut situation = cluster(2, QuorumPolicy::Stop);
+        let sbd = situation.site.sbd.as_mut().unwrap();
+        (sbd.delay, sbd.has_crmsh) = (Some(delay), true);
+        situation.machine.sbd_start_limit = Some(91);
+        situation.machine.pacemaker_delay = of_unit;
         let warning = start_warning(&situation);
         assert_eq!(warning.is_none(), words.is_empty(), "{delay}: {warning:?}");
         for word in words {

@@ -284,6 +284,7 @@ impl World {
                 },
             },
             sbd: node.sbd.map(|sbd| Sbd {
+                has_crmsh: false,
                 file: "/etc/default/sbd".into(),
                 is_file_newer: false,
                 delay: None,

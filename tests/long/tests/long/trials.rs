@@ -31,7 +31,7 @@ pub(crate) fn all() -> Result<Vec<Test>> {
             "cluster_tools" | "crmsh" | "guides" | "questions" => (Stage::Guides, script, ""),
             "archive" | "compose" | "container" => (Stage::Containers, script, ""),
             // sid changes daily, so it must not block a release.
-            "sid" => (Stage::Search, script, ""),
+            "sid" | "sid_tools" => (Stage::Search, script, ""),
             _ => (Stage::Packages, script, ""),
         };
         for trial in names_in(&fs::read_to_string(entry.path())?) {

@@ -19,6 +19,7 @@ fn start_of_corosync_checks_sbd() {
 
 fn assert_short_watchdog_is_refused(site: &mut Site, step: Step) {
     site.sbd = Some(Sbd {
+        has_crmsh: false,
         file: "/etc/default/sbd".into(),
         is_file_newer: false,
         delay: None,
