@@ -24,6 +24,24 @@ pub(crate) fn with_backup_of(original: &Host) -> Host {
     host
 }
 
+/// The manual page of the C version proposes this `chown`.
+#[test]
+fn empty_hook_directory_may_have_any_owner() {
+    let Some(host) = Host::new() else {
+        return;
+    };
+    host.run_ok(OURS.server, &["-i"]);
+    let script = format!("mkdir {HOOKS} && chown -R 65534:65534 /etc/corosync/qnetd");
+    host.run_ok("sh", &["-c", &script]);
+    let said = host.doctor().out;
+    assert!(!said.contains("hooks.d"), "{said}");
+    let backup = host.run(OURS.server, &["--backup", "/etc/corosync/backup.tar"]);
+    assert!(
+        backup.exit == Some(0) && !backup.err.contains("hooks.d"),
+        "{backup:?}"
+    );
+}
+
 #[test]
 fn commands_follow_the_given_socket() {
     const SOCKET: &str = "/run/own.sock";

@@ -84,7 +84,11 @@ impl HostFiles {
             self.add(HOOKS, path, self.read_hook(path, group));
             return Ok(());
         }
-        let dir = open_trusted(path)?;
+        let dir = match open_trusted(path) {
+            // An empty directory has no hooks to lose, whoever owns it.
+            Err(_) if fs::read_dir(path)?.next().is_none() => return Ok(()),
+            opened => opened?,
+        };
         let mut entries = fs::read_dir(path_in_proc(&dir))?.collect::<io::Result<Vec<_>>>()?;
         // A large stray file must not take the room of the hooks.
         entries.sort_by_cached_key(|entry| entry.metadata().map(|found| found.len()).ok());

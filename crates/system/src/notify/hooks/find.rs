@@ -91,8 +91,30 @@ impl Found {
                 Some(format!("chmod 755 {}", shell_word(&path.to_string_lossy()))),
             )),
             Ok(None) => {}
+            Err(refused) if refused.error.is_none() && path.is_dir() => {
+                self.refuse_directory(path, owner, refused);
+            }
             Err(refused) => self.refused.push(refused),
         }
+    }
+
+    /// Refuses a directory that others can change, unless it has no programs. The fix covers these
+    /// too, because `chown -R` on a directory above has usually changed them as well.
+    fn refuse_directory(&mut self, directory: &Path, owner: u32, mut refused: Refusal) {
+        let Ok(mut programs) = entries(directory) else {
+            return self.refused.push(refused);
+        };
+        programs.retain(|entry| fs::metadata(entry).is_ok_and(|found| is_program(&found)));
+        if programs.is_empty() {
+            return;
+        }
+        let mut paths = shell_word(&directory.to_string_lossy());
+        for program in programs.iter().filter(|one| look(one, owner).is_err()) {
+            paths = format!("{paths} {}", shell_word(&program.to_string_lossy()));
+        }
+        // The group stays, because the daemon may need it to run a hook.
+        refused.command = Some(format!("chown root {paths}; chmod go-w {paths}"));
+        self.refused.push(refused);
     }
 
     fn take(&mut self, entry: &Path, owner: u32) {
@@ -136,7 +158,7 @@ fn look(path: &Path, owner: u32) -> Result<Option<Kind>, Refusal> {
     };
     let kind = if metadata.is_dir() {
         Kind::Directory
-    } else if metadata.is_file() && metadata.mode() & 0o111 != 0 {
+    } else if is_program(&metadata) {
         Kind::Program
     } else {
         return Ok(Some(Kind::Other));
@@ -149,6 +171,10 @@ fn look(path: &Path, owner: u32) -> Result<Option<Kind>, Refusal> {
         format!("Cannot run hooks from {path}: it must be owned by root and writable only by root"),
         Some(format!("chown root:root {path}; chmod go-w {path}")),
     ))
+}
+
+fn is_program(metadata: &Metadata) -> bool {
+    metadata.is_file() && metadata.mode() & 0o111 != 0
 }
 
 /// Whether only `owner` can change a hook or its directory.

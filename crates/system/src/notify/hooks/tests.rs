@@ -312,6 +312,33 @@ fn rejects_hooks_writable_by_others() {
 }
 
 #[test]
+fn foreign_directory_matters_only_with_hooks() {
+    if test_support::skip::without_root() {
+        return;
+    }
+    let folder = Folder::new();
+    let run = |script: &str| {
+        let mut shell = std::process::Command::new("sh");
+        let status = shell
+            .args(["-ec", script])
+            .current_dir(folder.hooks())
+            .status();
+        assert!(status.unwrap().success(), "{script}");
+        find::hooks(&folder.hooks(), 0)
+    };
+    let give_away = "chown -R 65534:65534 .; chmod -R g+w .";
+    assert_eq!(run(give_away).refused, []);
+    let hooks = ["it's mail", "pager"].map(|name| folder.add(name, 0o755, "true"));
+    let found = run(give_away);
+    assert!(
+        found.hooks.is_empty() && found.refused.len() == 1,
+        "{found:?}"
+    );
+    let cured = run(found.refused[0].command.as_ref().unwrap());
+    assert_eq!((cured.hooks, cured.refused), (hooks.to_vec(), vec![]));
+}
+
+#[test]
 fn reports_broken_link() {
     let folder = Folder::new();
     std::os::unix::fs::symlink("removed", folder.hooks().join("mail")).unwrap();
