@@ -156,6 +156,16 @@ builds_with_pkg_config() {
     dist/build-deb
 }
 
+# Ubuntu 24.04 has packages for some versions of Rust, but not for the oldest one that suffices.
+proposes_packaged_rust() {
+    local PATH=/run/noble:/usr/sbin:/usr/bin:/sbin:/bin name
+    stand_in /run/noble/apt-cache 'printf "cargo-%s\n" 1.80 1.89 1.89-doc 1.85'
+    stand_in /run/noble/apt-get 'case $* in *"cargo-1.89 (>="* | *rustup*) ;; *) exit 1 ;; esac'
+    for name in cargo rustc; do stand_in /run/noble/$name 'echo "${0##*/} 1.75.0"'; done
+    unshare -m sh -ec 'for name in cargo rustc; do mount --bind /run/noble/$name /usr/bin/$name; done
+        mount -t tmpfs none "$(getent passwd 0 | cut -d : -f 6)"; RUSTUP_HOME=/nonexistent dist/build-deb'
+}
+
 builds() {
     local -x DEB_FOLDER=/srv/cluster PACKAGE_FOLDER=/srv/cluster ENVIRONMENT=production CARGO_HOME=/run/cargo
     enter_clone /srv/plain/clone
@@ -163,6 +173,7 @@ builds() {
     tries cargo dist/build-deb
     check "it prints no error without Debian's Rust" test "$(grep -c 'dh: error' /run/output)" = 0
     check "it accepts pkg-config instead of pkgconf" builds_with_pkg_config
+    check "it proposes a Rust that Ubuntu has" says 'Fix: apt install cargo-1.89 rustc-1.89' proposes_packaged_rust
     tries cargo dist/build-rpm
     stand_in /run/rhel8/rpm 'echo 1.1.1k'
     PATH=/run/rhel8:$PATH check "it stops at once on RHEL 8" says 'need OpenSSL 3' dist/build-rpm
