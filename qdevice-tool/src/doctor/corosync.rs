@@ -3,11 +3,13 @@
 use super::situation::Situation;
 use crate::refusal::START_COROSYNC;
 use crate::site::{MASKED_FIX, Unknown};
+use libqdevice::client;
 use libqdevice::report::Code;
 use qdevice_cli::doctor::no_permission;
 use qdevice_cli::words;
 use qdevice_health::checks::Finding;
 use qdevice_health::fix::{Step, by_hand};
+use std::net::IpAddr;
 
 /// Finds a node on which corosync must not be started. A removed node is one.
 pub(super) fn check_masked(situation: &Situation) -> Option<Finding> {
@@ -18,6 +20,39 @@ pub(super) fn check_masked(situation: &Situation) -> Option<Finding> {
             by_hand(MASKED_FIX),
         )
     })
+}
+
+/// Finds a name of this node that leads to a loopback address, as Debian's `/etc/hosts` has one.
+/// corosync then listens where the other nodes cannot reach it.
+pub(super) fn check_own_address(situation: &Situation) -> Option<Finding> {
+    let own = situation.view()?.node;
+    let loopback_of = |host: &String| {
+        let found = situation.network.addresses.get(host)?.as_ref().ok()?;
+        found.first().copied().filter(IpAddr::is_loopback)
+    };
+    let mut links = client::node_addresses(&situation.cmap()?);
+    // A cluster for tests may run on one machine.
+    if links
+        .iter()
+        .all(|(node, host)| *node == own || loopback_of(host).is_some())
+    {
+        return None;
+    }
+    links.retain(|(node, host)| *node == own && host.parse::<IpAddr>().is_err());
+    let (name, address) = links
+        .iter()
+        .find_map(|(_, host)| Some((host.escape_debug(), loopback_of(host)?)))?;
+    Some(Finding::error(
+        Code::ConfValue,
+        format!(
+            "This node's ring address {name} resolves to the loopback address {address}, which the \
+             other nodes cannot reach"
+        ),
+        by_hand(format!(
+            "replace {address} in /etc/hosts with the address that {name} has in the cluster's \
+             network, then restart corosync on this node"
+        )),
+    ))
 }
 
 /// Explains a corosync that does not answer, or that exits when it meets the other nodes.

@@ -105,6 +105,9 @@ impl Situation {
             let (servers, tests) = reach::test(&config, &self.site.daemon, self.edit(), check);
             self.store(servers, nodes);
             self.network.tests = tests;
+        } else if !self.absent().is_empty() {
+            // The name of this node may be the reason, with or without a device.
+            self.store(Addresses::new(), self.ask_for_nodes());
         }
     }
 

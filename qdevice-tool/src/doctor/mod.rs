@@ -263,6 +263,7 @@ fn findings(situation: &Situation) -> Vec<Finding> {
     state::add(situation, &mut findings);
     // Starting such a node would fail, so its file comes first.
     findings.splice(..0, corosync::check_absent_nodes(situation));
+    findings.splice(..0, corosync::check_own_address(situation));
     findings.extend(corosync::check_members(situation));
     findings.extend(corosync::check_node_lists(situation));
     findings.extend(pacemaker::check(situation));

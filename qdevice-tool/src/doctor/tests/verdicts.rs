@@ -92,6 +92,28 @@ fn name_of_other_node_can_lead_to_the_arbiter() {
 }
 
 #[test]
+fn own_ring_name_must_not_lead_to_loopback() {
+    let named = conf()
+        .replace("ring0_addr: 192.0.2.1", "ring0_addr: east1")
+        .replace("ring0_addr: 192.0.2.2", "ring0_addr: east2");
+    let (debian, real) = ([127, 0, 1, 1], [192, 0, 2, 9]);
+    for (own, other, is_found) in [
+        (debian, real, true),
+        (real, debian, false),
+        (debian, debian, false),
+    ] {
+        let mut situation = Node::new(&named).running(|_, _| {});
+        for (name, address) in [("east1", own), ("east2", other)] {
+            let found = Ok(vec![address.into()]);
+            situation.network.addresses.insert(name.to_owned(), found);
+        }
+        let first = diagnose(&situation).findings.remove(0).text;
+        let words = "ring address east1 resolves to the loopback address 127.0.1.1";
+        assert_eq!(first.contains(words), is_found, "{first}");
+    }
+}
+
+#[test]
 fn gateway_is_a_risk_only_on_another_node() {
     use crate::doctor::routes::FirstHop;
     let via = |last| Some(FirstHop::Gateway([192, 0, 2, last].into()));
