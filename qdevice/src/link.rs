@@ -430,7 +430,7 @@ mod tests {
         let (listener, port) = server().await;
         let mut link = link(port);
         link.connect();
-        assert_eq!(link.next().await, Event::Up);
+        come_up(&mut link).await;
         let (mut peer, _) = listener.accept().await.unwrap();
         peer.write_all(&echo(7).encode(100).unwrap()).await.unwrap();
         assert_eq!(link.next().await, Event::Received(Ok(echo(7))));
@@ -453,7 +453,7 @@ mod tests {
         link.disconnect();
         link.connect();
         answer.send(()).unwrap();
-        assert_eq!(link.next().await, Event::Up);
+        come_up(&mut link).await;
     }
 
     #[tokio::test]
@@ -518,9 +518,17 @@ mod tests {
         (link, peer)
     }
 
+    /// Waits for a connection on the loopback interface.
+    async fn come_up(link: &mut Link) {
+        assert_eq!(link.next().await, Event::Up);
+        let local = link.next().await;
+        let is_loopback = matches!(local, Event::LocalAddress(address) if address.is_loopback());
+        assert!(is_loopback, "{local:?}");
+    }
+
     async fn reconnect(link: &mut Link, expected: &TcpListener) -> Framed<TcpStream> {
         link.connect();
-        assert_eq!(link.next().await, Event::Up);
+        come_up(link).await;
         let accepted = timeout(Duration::from_secs(10), expected.accept()).await;
         Framed::new(accepted.unwrap().unwrap().0, 100)
     }
@@ -644,7 +652,7 @@ mod tests {
         let mut link = link(port);
         link.set_connector(connector);
         link.connect();
-        assert_eq!(link.next().await, Event::Up);
+        come_up(&mut link).await;
         assert_eq!(link.send(&echo(1)), Ok(()));
         link.start_tls();
         let peer = async {
@@ -675,7 +683,7 @@ mod tests {
         let mut link = link(port);
         link.set_connector(tls_pair().1);
         link.connect();
-        assert_eq!(link.next().await, Event::Up);
+        come_up(&mut link).await;
         link.start_tls();
         let (mut peer, _) = listener.accept().await.unwrap();
         peer.write_all(&echo(1).encode(100).unwrap()).await.unwrap();
@@ -691,7 +699,7 @@ mod tests {
         let (_listener, port) = server().await;
         let mut link = link(port);
         link.connect();
-        assert_eq!(link.next().await, Event::Up);
+        come_up(&mut link).await;
         link.limit(100, 13);
         assert_eq!(link.send(&echo(1)), Err(SendFault::TooLong));
         link.limit(100, 14);
@@ -706,7 +714,7 @@ mod tests {
         let mut link = link(port);
         for limit in [10, 100] {
             link.connect();
-            assert_eq!(link.next().await, Event::Up);
+            come_up(&mut link).await;
             link.limit(limit, 100);
             let (mut peer, _) = listener.accept().await.unwrap();
             peer.write_all(&echo(1).encode(100).unwrap()).await.unwrap();
@@ -724,7 +732,7 @@ mod tests {
         let (listener, port) = server().await;
         let mut link = link(port);
         link.connect();
-        assert_eq!(link.next().await, Event::Up);
+        come_up(&mut link).await;
         let (mut peer, _) = listener.accept().await.unwrap();
         assert_eq!(link.send(&echo(1)), Ok(()));
         link.send_last(&echo(2)).await;
@@ -742,7 +750,7 @@ mod tests {
         let (listener, port) = server().await;
         let mut link = link(port);
         link.connect();
-        assert_eq!(link.next().await, Event::Up);
+        come_up(&mut link).await;
         let (mut peer, _) = listener.accept().await.unwrap();
         assert_eq!(link.send(&echo(1)), Ok(()));
         link.disconnect();

@@ -145,7 +145,7 @@ pub fn head_start(heartbeat: Millis) -> Millis {
     millis(times(heartbeat, 2))
 }
 
-/// Returns an upper bound for the time by which a grant that expires at all outlasts its connection.
+/// Returns how long a grant can outlast its connection, unless it never expires.
 pub fn longest_grant(heartbeat: Millis) -> Millis {
     millis(times(heartbeat, 4) + u64::from(LONGEST_WITHOUT_TOKEN.0))
 }

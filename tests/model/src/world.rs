@@ -129,6 +129,7 @@ pub(crate) struct Link {
 }
 
 #[derive(Debug, Clone, Hash)]
+#[expect(clippy::large_enum_variant, reason = "most items are messages")]
 pub(crate) enum Item {
     Message(Message),
     End,

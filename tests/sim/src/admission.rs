@@ -265,6 +265,18 @@ pub fn server_isolates(server: &Server, now: Time, peer: PeerId, message: &Messa
         | server::Action::Close { peer: to } => *to != peer,
         server::Action::Tell(_) => false,
     };
+    // A client that must wait starts the head start of the known nodes, which is not stored.
+    let must_wait = |action: &server::Action| {
+        matches!(action, server::Action::Tell(
+            server::Notice::Refused(_, refusal)
+            | server::Notice::Dropped(_, server::Cause::Excluded(refusal))
+        ) if refusal.code() == ReplyErrorCode::OtherAddresses)
+    };
+    if out.iter().any(must_wait) {
+        for server in [&mut with, &mut without] {
+            server.restore_registry(server.registry());
+        }
+    }
     if with == without && !out.iter().any(is_for_others) {
         return Ok(());
     }

@@ -34,6 +34,7 @@ impl Address {
 
 /// A message in transit, or the end of the connection.
 #[derive(Debug, Clone)]
+#[expect(clippy::large_enum_variant, reason = "most items are messages")]
 pub(crate) enum Item {
     Message(Message),
     /// The sender has completed its part of the TLS handshake.

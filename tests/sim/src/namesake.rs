@@ -24,6 +24,7 @@ const LATENCY: u64 = 3;
 
 /// One node of another cluster with the same name and as many nodes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[expect(clippy::struct_excessive_bools, reason = "independent facts")]
 pub struct Namesake {
     /// Number of the node in its cluster, from 0.
     pub node: usize,

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 /// Returns the finding for `status` and `doctor`. `None` if no copy is being refused.
 pub fn copy_finding(report: &ClusterReport) -> Option<Finding> {
     let text = format!(
-        "Two clusters use the name and the certificate of \"{}\": {}",
+        "Two clusters seem to use the name and the certificate of \"{}\": {}",
         report.name.escape_debug(),
         both_sides(report)?
     );
@@ -39,4 +39,5 @@ fn place(addresses: &ClusterAddresses) -> String {
 
 pub(crate) const COPY_FIX: &str = "stop corosync-qdevice on all nodes of the copy, and give that \
     cluster another cluster_name before you start it again. If the original is the one that is \
-    refused, the arbiter admits it about 20 s later";
+    refused, the arbiter admits it about 20 s later. If a refused node is real but has a new \
+    address, repair the network between the nodes instead";

@@ -127,9 +127,10 @@ impl Situation<'_> {
             let is_verified = cluster.session(id).is_some_and(Session::is_verified);
             is_verified && Some(member.ring) == ring && member.membership.contains(node)
         });
-        let holder = cluster.guard().holder(node);
+        let (holder, expiry) = (cluster.guard().holder(node), cluster.guard().expiry(node));
         Rival {
-            program: program(session.kind(), cluster.algorithm()),
+            keeps_vote: program(session.kind(), cluster.algorithm()) != Program::Other
+                || expiry.is_some_and(|expiry| expiry.keeps_vote()),
             has_vote: holder.is_some_and(|holder| !holder.has_expired(self.now)),
             is_weaker: candidate.is_verified() && !session.is_verified() && !has_verified_peer,
             has_same_id,

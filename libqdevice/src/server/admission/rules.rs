@@ -53,7 +53,6 @@ pub(super) enum Program {
     CWithLms,
     /// A C node with `2nodelms`, which always keeps its vote without a connection.
     CWithTwoNodeLms,
-    /// A client whose vote ends with its connection or its lease.
     Other,
 }
 
@@ -69,7 +68,7 @@ pub(in crate::server) enum Standing {
 /// Decides whether a client may use the name of its cluster. The first matching row applies.
 ///
 /// A refusal only keeps a client from the vote if that vote expires. C nodes that may have kept
-/// theirs must therefore be admitted, because only a NACK ends it.
+/// theirs therefore do not wait, because only a NACK ends it.
 #[rustfmt::skip]
 pub(in crate::server) const fn decide(evidence: Evidence) -> Result<Standing, Refusal> {
     use Certificate::{Lost, Missing, Shown};
@@ -86,15 +85,19 @@ pub(in crate::server) const fn decide(evidence: Evidence) -> Result<Standing, Re
         | E { is_in_ring: true, machine: Same, .. }
             => Ok(Standing::Peer),
 
-        E { certificate: Shown | Missing, machine: Same, .. }
-        | E { certificate: Shown | Missing, machine: Unknown | OtherOfC, program: CWithTwoNodeLms, .. }
+        E { machine: Same, certificate: Shown | Missing, .. }
+        | E { machine: Unknown | Same | OtherOfC, program: CWithTwoNodeLms, .. }
             => Ok(Standing::Unopposed),
 
         E { certificate: Missing | Lost, is_beside_verified: true, .. }
             => Err(Refusal::CertificateInUse),
 
-        E { machine: Unknown, can_prove: false, .. }
-        | E { certificate: Shown | Missing, machine: OtherOfC, program: CWithLms, .. }
+        // All nodes have given up TLS at once.
+        E { machine: Same, can_prove: true, .. }
+        // A new node cannot take the place of a known one.
+        | E { machine: Unknown, certificate: Shown, .. }
+        | E { machine: Unknown, can_prove: false, .. }
+        | E { machine: Same | OtherOfC, program: CWithLms, .. }
             => Ok(Standing::Unopposed),
 
         E { is_vote_held: true, .. } => Err(Refusal::VoteOfKnownNode),
@@ -107,7 +110,8 @@ pub(in crate::server) const fn decide(evidence: Evidence) -> Result<Standing, Re
 #[derive(Debug, Clone, Copy)]
 #[expect(clippy::struct_excessive_bools, reason = "they are independent facts")]
 pub(super) struct Rival {
-    pub(super) program: Program,
+    /// Whether its vote may outlast its connection and its lease.
+    pub(super) keeps_vote: bool,
     pub(super) has_vote: bool,
     /// Whether the new client has the certificate, but neither this one nor a peer in its ring.
     pub(super) is_weaker: bool,
@@ -121,11 +125,10 @@ pub(super) struct Rival {
 /// Returns why a connected client must make way for a new one, or `None` if it stays.
 #[rustfmt::skip]
 pub(super) const fn displaces(standing: Standing, rival: Rival) -> Option<Refusal> {
-    use Program::{CWithLms, CWithTwoNodeLms};
     use Rival as R;
 
     match (standing, rival) {
-        (_, R { program: CWithLms | CWithTwoNodeLms, has_vote: true, .. }) => None,
+        (_, R { keeps_vote: true, has_vote: true, .. }) => None,
 
         (_, R { is_weaker: true, has_same_id: true, .. }
             | R { is_weaker: true, has_other_rules: true, .. }
@@ -133,7 +136,8 @@ pub(super) const fn displaces(standing: Standing, rival: Rival) -> Option<Refusa
             => Some(Refusal::CertificateInUse),
 
         (Standing::Peer, R {
-            has_same_id: true, claims_id_elsewhere: true, has_other_rules: false, has_vote: false, ..
+            has_same_id: true, claims_id_elsewhere: true, has_other_rules: false, has_vote: false,
+            ..
         }) => Some(Refusal::IdOfPeer),
 
         _ => None,

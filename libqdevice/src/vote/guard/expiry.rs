@@ -92,6 +92,11 @@ impl VoteExpiry {
         self.kind == ClientKind::Leased
     }
 
+    /// Whether the client has reported that it will keep its vote if it loses the server.
+    pub const fn keeps_vote(self) -> bool {
+        self.keeps_vote
+    }
+
     /// Records whether the client will keep its vote if it loses the server. The client includes
     /// this flag in every quorum report.
     pub const fn set_keeps_vote(&mut self, keeps_vote: bool) {

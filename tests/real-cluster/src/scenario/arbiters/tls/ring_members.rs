@@ -1,4 +1,4 @@
-//! Real nodes whose corosync.conf changes on one node at a time. Their peers show that they are real.
+//! Real nodes whose corosync.conf changes on one node at a time.
 
 use super::neighbour::{reboot, set_host_names, with_host_names};
 use super::wait_for;
@@ -24,7 +24,7 @@ pub(super) fn scenarios() -> Vec<Scenario> {
         Scenario::new(
             "ring-tls-off",
             "a node that reboots with tls: off gets the vote beside one that uses TLS",
-            |stage| with_our_arbiter(stage, with_arbiter(OLD, Tls::On), tls_off),
+            |stage| with_tls_on(stage, tls_off),
         ),
         Scenario::new(
             "ring-tls-on",
@@ -39,33 +39,38 @@ pub(super) fn scenarios() -> Vec<Scenario> {
         Scenario::new(
             "ring-pending-lms",
             "a C node that boots in a split with TLS and ffsplit does not displace one with lms",
-            only_ours(|stage| with_our_arbiter(stage, keeping_vote(), pending_change)),
+            only_ours(|stage| with_our_arbiter(stage, keeping_vote(), pending_change_of_c)),
         )
         .against_c(),
         Scenario::new(
+            "ring-pending-ours",
+            "like ring-pending-lms, but with our nodes",
+            only_ours(|stage| with_our_arbiter(stage, keeping_vote(), pending_change)),
+        ),
+        Scenario::new(
             "ring-pending-2nodelms",
             "like ring-pending-lms, but with 2nodelms",
-            only_ours(|stage| with_our_arbiter(stage, two_node_lms(), pending_change)),
+            only_ours(|stage| with_our_arbiter(stage, two_node_lms(), pending_change_of_c)),
         )
         .against_c(),
         Scenario::new(
             "ring-new-address",
-            "a node that reboots with tls: off and another address keeps quorum when its peer fails",
-            only_ours(|stage| with_our_arbiter(stage, with_arbiter(OLD, Tls::On), moves_without_tls)),
+            "a node that reboots with tls: off and another address outlives its peer",
+            only_ours(|stage| with_tls_on(stage, moves_without_tls)),
         ),
         Scenario::new(
             "ring-new-address-nat",
             "like ring-new-address, but with TLS and a NAT between the nodes",
-            only_ours(|stage| with_our_arbiter(stage, with_arbiter(OLD, Tls::On), moves_behind_nat)),
+            only_ours(|stage| with_tls_on(stage, moves_behind_nat)),
         ),
         Scenario::new(
             "ring-full-names",
             "the nodes keep the vote when they restart in turn with full instead of short names",
-            only_ours(|stage| with_our_arbiter(stage, with_arbiter(OLD, Tls::On), full_names)),
+            only_ours(|stage| with_tls_on(stage, full_names)),
         ),
         Scenario::new(
             "ring-update",
-            "a cluster is updated from the release in RELEASE_PROGRAMS, before and after its arbiter",
+            "a cluster and its arbiter are updated from RELEASE_PROGRAMS, in each order",
             only_ours(update),
         )
         .by_name_only(),
@@ -85,6 +90,10 @@ fn with_our_arbiter(
         cluster.start_qnetd(&["-s", "on"])?;
         play(cluster)
     })
+}
+
+fn with_tls_on(stage: &Stage<'_>, play: fn(&mut Cluster) -> Result<()>) -> Result<Outcome> {
+    with_our_arbiter(stage, with_arbiter(OLD, Tls::On), play)
 }
 
 /// Changes corosync.conf on one node, without a reload.
@@ -166,11 +175,15 @@ fn two_node_lms() -> Conf {
     conf
 }
 
-/// Node 1 loses a split and is fenced. It boots with a corosync.conf that was edited earlier.
-fn pending_change(cluster: &mut Cluster) -> Result<()> {
+fn pending_change_of_c(cluster: &mut Cluster) -> Result<()> {
     for id in cluster.ids() {
         cluster.node_mut(id)?.set_side(Side::C);
     }
+    pending_change(cluster)
+}
+
+/// Node 1 loses a split and is fenced. It boots with a corosync.conf that was edited earlier.
+fn pending_change(cluster: &mut Cluster) -> Result<()> {
     cluster.start_cluster()?;
     cluster.wait_for_all_votes()?;
     split(cluster, &[1], &[2])?;
