@@ -1,6 +1,6 @@
 use crate::member;
 use anyhow::Result;
-use chrono::Utc;
+use jiff::Timestamp;
 use openssl::x509::X509;
 use qdevice_pki::certs::{
     AUTHORITY_NICKNAME, Authority, CertifiedName, Database, Key, KeyKind, Request, SERVER_NICKNAME,
@@ -23,9 +23,9 @@ impl Keys {
     /// Creates the certificates. `kind` is the key type of the server and of the clusters.
     pub(crate) fn make(of_authority: KeyKind, kind: KeyKind, clusters: usize) -> Result<Self> {
         let dir = TempDir::new()?;
-        let authority = Authority::new(generate_key(of_authority)?, Utc::now())?;
+        let authority = Authority::new(generate_key(of_authority)?, Timestamp::now())?;
         let key = generate_key(kind)?;
-        let server = authority.certify_server(&key, Utc::now())?;
+        let server = authority.certify_server(&key, Timestamp::now())?;
         let database = Database::create(dir.path())?;
         database.import_certificate(authority.certificate(), AUTHORITY_NICKNAME)?;
         database.trust_authority(authority.certificate(), Side::Server)?;
@@ -41,7 +41,7 @@ impl Keys {
         for cluster in 0..clusters {
             let name = CertifiedName::parse(member::name(cluster).as_bytes())?;
             let request = Request::new(&name, &cluster_key)?;
-            certificates.push(authority.certify_cluster(&request, Utc::now())?);
+            certificates.push(authority.certify_cluster(&request, Timestamp::now())?);
         }
         Ok(Self {
             dir,

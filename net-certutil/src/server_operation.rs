@@ -1,11 +1,10 @@
 //! The operations of `corosync-qnetd-certutil`, each with the values of its options.
 
 use crate::command_line::Options;
-use chrono::Days;
 use qdevice_admin::server::ca::InitOptions;
 use qdevice_admin::shared::failure::{Deferred, Failure};
 use qdevice_admin::shared::option_values::{days, only_with};
-use qdevice_pki::certs::{CertifiedName, Side};
+use qdevice_pki::certs::{CertifiedName, Days, Side};
 use std::path::PathBuf;
 
 #[derive(Debug)]

@@ -1,6 +1,6 @@
 //! Certificates for TLS, from the node's NSS database.
 
-use chrono::Utc;
+use jiff::Timestamp;
 use libqdevice::base::{ClusterName, TlsSupport};
 use libqdevice::client::{ClientConfig, QdeviceSettings};
 use libqdevice::report::Certificate;
@@ -60,7 +60,7 @@ impl KeySource {
 
     /// Reads the database. Blocks for a moment.
     fn load(&self) -> Result<Loaded<NodeKeys>, CertError> {
-        let identity = Identity::load(&self.dir, &self.nickname, Side::Node, Utc::now())?;
+        let identity = Identity::load(&self.dir, &self.nickname, Side::Node, Timestamp::now())?;
         warn_without_trust(identity.anchor_source, &self.dir);
         let own = match identity.own {
             Ok(own) => {

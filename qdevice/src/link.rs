@@ -624,7 +624,7 @@ mod tests {
     /// certificate.
     fn tls_pair() -> (Acceptor, Connector) {
         let key = || generate_key(KeyKind::P256).unwrap();
-        let now = chrono::Utc::now();
+        let now = jiff::Timestamp::now();
         let authority = Authority::new(key(), now).unwrap();
         let key = key();
         let certificate = authority.certify_server(&key, now).unwrap();

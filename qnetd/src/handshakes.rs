@@ -197,9 +197,11 @@ mod tests {
 
     fn acceptor() -> Acceptor {
         let key = || generate_key(KeyKind::P256).unwrap();
-        let authority = Authority::new(key(), chrono::Utc::now()).unwrap();
+        let authority = Authority::new(key(), jiff::Timestamp::now()).unwrap();
         let key = key();
-        let certificate = authority.certify_server(&key, chrono::Utc::now()).unwrap();
+        let certificate = authority
+            .certify_server(&key, jiff::Timestamp::now())
+            .unwrap();
         let anchors = qdevice_pki::certs::Anchors::of(authority.certificate());
         let list = DenyList::default();
         let own = Credential { certificate, key };

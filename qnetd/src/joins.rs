@@ -76,7 +76,7 @@ impl Joins {
             return;
         };
         let tokens = OpenTokens::read(&self.database);
-        let now = chrono::Utc::now().timestamp();
+        let now = jiff::Timestamp::now().as_second();
         if !tokens.as_ref().is_ok_and(|tokens| tokens.any_open(now)) {
             if let Err(error) = tokens {
                 tracing::error!("Cannot read the join tokens: {error}");

@@ -64,7 +64,12 @@ fn main() -> Result<()> {
 /// Returns a configuration that verifies the certificate of every client.
 #[expect(deprecated, reason = "the benchmark needs no post-quantum keys")]
 fn tls_config(database: &Path) -> Result<Arc<ServerConfig>> {
-    let identity = Identity::load(database, SERVER_NICKNAME, Side::Server, chrono::Utc::now())?;
+    let identity = Identity::load(
+        database,
+        SERVER_NICKNAME,
+        Side::Server,
+        jiff::Timestamp::now(),
+    )?;
     let mut roots = RootCertStore::empty();
     for anchor in identity.anchors.iter() {
         roots.add(anchor.to_der()?.into())?;

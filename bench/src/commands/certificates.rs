@@ -1,7 +1,7 @@
 //! Fills the arbiter's database as if many nodes had joined, which would take too long.
 
 use anyhow::{Context as _, Result};
-use chrono::Utc;
+use jiff::Timestamp;
 use qdevice_pki::certs::{
     AUTHORITY_NICKNAME, Access, Authority, CLUSTER_NICKNAME, CertifiedName, Credential, Database,
     KeyKind, Request, Side, fingerprint, generate_key,
@@ -52,7 +52,7 @@ fn authority(dir: &Path) -> Result<Authority> {
 fn sign(authority: &Authority, cluster: &str, node: u32, joined: &Path) -> Result<Credential> {
     let key = generate_key(KeyKind::P256)?;
     let request = Request::new(&CertifiedName::parse(cluster.as_bytes())?, &key)?;
-    let certificate = authority.certify_cluster(&request, Utc::now())?;
+    let certificate = authority.certify_cluster(&request, Timestamp::now())?;
     fs::write(
         joined.join(format!("node-{}.crt", fingerprint(&certificate)?)),
         [

@@ -6,8 +6,8 @@ use crate::host::{
     enrolled, signed, tool,
 };
 use crate::remedies::follow;
-use chrono::{DateTime, Days, Utc};
-use qdevice_pki::certs::{AUTHORITY_NICKNAME, Access, Authority, Database, Request};
+use jiff::Timestamp;
+use qdevice_pki::certs::{AUTHORITY_NICKNAME, Access, Authority, Database, Days, Request};
 use std::fs;
 use test_support::servers;
 
@@ -94,7 +94,7 @@ fn repair_node(host: &Host) {
 
 /// Replaces the node's certificate with one that is valid for `days` from `begin`. The key stays
 /// the same.
-fn set_validity(host: &Host, begin: DateTime<Utc>, days: u64) {
+fn set_validity(host: &Host, begin: Timestamp, days: u32) {
     let dir = host.path("qnetd/nssdb");
     let database = Database::open(&dir, Access::Read).unwrap();
     let certificate = database.named(AUTHORITY_NICKNAME).unwrap().remove(0);
@@ -240,7 +240,7 @@ fn rejected_early_certificate_names_clock_of_server() {
     let Some(host) = configured() else {
         return;
     };
-    set_validity(&host, Utc::now() + Days::new(200), 1000);
+    set_validity(&host, Timestamp::now() + Days::new(200).duration(), 1000);
     for server in servers() {
         let result = check_beside(&host, &server, "req");
         let parts = [

@@ -3,9 +3,9 @@
 //! Runs our daemons and the C daemons, with databases of our programs and of the original scripts.
 
 use crate::host::{Host, NODE_DB, OURS, Programs, REQUEST, SCRIPTS, SERVER_DB, signed};
-use chrono::{Days, Utc};
+use jiff::Timestamp;
 use qdevice_pki::certs::{
-    AUTHORITY_NICKNAME, Access, Authority, Database, SERVER_NICKNAME, parse_certificate,
+    AUTHORITY_NICKNAME, Access, Authority, Database, Days, SERVER_NICKNAME, parse_certificate,
 };
 use std::fs;
 use test_support::servers;
@@ -220,7 +220,7 @@ fn nodes_accept_server_certificate_from_the_future() {
     });
     drop(database);
     let authority = Authority::of(authority.0, authority.1).unwrap();
-    let begin = Utc::now() + Days::new(200);
+    let begin = Timestamp::now() + Days::new(200).duration();
     let early = authority.certify_server(&server.1, begin).unwrap();
     host.run_ok("certutil", &["-D", "-n", SERVER_NICKNAME, "-d", SERVER_DB]);
     let database = Database::open(&dir, Access::Write).unwrap();

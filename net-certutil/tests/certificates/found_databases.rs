@@ -2,7 +2,7 @@
 //! accessible, or from another version of NSS.
 
 use crate::host::{Host, NICKNAME, NODE_DB, OURS, REQUEST, SERVER_DB, enrolled};
-use chrono::Utc;
+use jiff::Timestamp;
 use qdevice_pki::certs::{AnchorSource, Identity, Side};
 use std::fs;
 use std::io::{BufRead as _, BufReader};
@@ -198,7 +198,7 @@ base.commit()
     };
     let load = |host: &Host| {
         let dir = host.path("qdevice/net/nssdb");
-        Identity::load(&dir, NICKNAME, Side::Node, Utc::now())
+        Identity::load(&dir, NICKNAME, Side::Node, Timestamp::now())
     };
     for (value, trusted) in [("00000002", true), ("00000003", false)] {
         let host = host.clone_host();

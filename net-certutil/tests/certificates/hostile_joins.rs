@@ -118,7 +118,8 @@ fn relaying_proxy_is_recognized() {
     };
     let token = server.token(&[]);
     let dir = server.host.path("qnetd/nssdb");
-    let identity = Identity::load(&dir, SERVER_NICKNAME, Side::Server, chrono::Utc::now()).unwrap();
+    let identity =
+        Identity::load(&dir, SERVER_NICKNAME, Side::Server, jiff::Timestamp::now()).unwrap();
     let own = identity.own.unwrap();
     let mut context = SslContext::builder(SslMethod::tls_server()).unwrap();
     context

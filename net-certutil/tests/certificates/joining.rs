@@ -14,7 +14,7 @@ const NOBODY: u32 = 65534;
 /// Returns the fingerprint of the node's certificate.
 fn certificate(node: &Host) -> String {
     let dir = node.path("qdevice/net/nssdb");
-    let identity = Identity::load(&dir, CLUSTER_NICKNAME, Side::Node, chrono::Utc::now());
+    let identity = Identity::load(&dir, CLUSTER_NICKNAME, Side::Node, jiff::Timestamp::now());
     let own = identity.unwrap().own.unwrap();
     qdevice_pki::certs::fingerprint(&own.certificate)
         .unwrap()

@@ -200,7 +200,7 @@ fn identity(dir: &Path, side: Side) -> Identity {
         Side::Server => SERVER_NICKNAME,
         Side::Node => CLUSTER_NICKNAME,
     };
-    Identity::load(dir, nickname, side, chrono::Utc::now()).unwrap()
+    Identity::load(dir, nickname, side, jiff::Timestamp::now()).unwrap()
 }
 
 /// Repeats the operation, which must succeed or report that it was already done.

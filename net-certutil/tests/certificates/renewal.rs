@@ -3,7 +3,7 @@
 use crate::host::{
     BUNDLE, Host, NODE_DB, OURS, Programs, REQUEST, SCRIPTS, enrolled, signed, tool,
 };
-use chrono::{TimeDelta, Utc};
+use jiff::{SignedDuration, Timestamp};
 use qdevice_pki::certs::{
     AUTHORITY_NICKNAME, Access, Authority, Database, Profile, parse_certificate,
 };
@@ -80,7 +80,7 @@ fn new_certificate_starts_after_joined_ones() {
         let root = database.named(AUTHORITY_NICKNAME).unwrap().remove(0);
         let key = database.private_key_of(&root).unwrap().unwrap();
         drop(database);
-        let later = Utc::now() + TimeDelta::hours(1);
+        let later = Timestamp::now() + SignedDuration::from_hours(1);
         let joined = Authority::of(root, key)
             .and_then(|authority| authority.renew(&latest(), Profile::Cluster, later))
             .unwrap();
@@ -105,7 +105,7 @@ fn warning_ends_when_all_nodes_have_renewed() {
     let key = database.private_key_of(&root).unwrap().unwrap();
     drop(database);
     let renewed = Authority::of(root, key)
-        .and_then(|authority| authority.renew(&expiring, Profile::Cluster, Utc::now()))
+        .and_then(|authority| authority.renew(&expiring, Profile::Cluster, Timestamp::now()))
         .unwrap();
     fs::create_dir_all(dir.join("joined")).unwrap();
     let steps = [

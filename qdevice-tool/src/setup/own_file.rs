@@ -1,6 +1,6 @@
 //! Replaces the corosync.conf of this node, and keeps a copy of the old file.
 
-use chrono::Utc;
+use jiff::{SignedDuration, Timestamp};
 use qdevice_pki::certs::FileOwner;
 use qdevice_system::corosync_conf::file::read;
 use qdevice_system::durable;
@@ -49,12 +49,12 @@ pub(super) fn keep_copy(file: &Path) -> io::Result<PathBuf> {
 
 /// Writes a file with the name of `file` and the current time.
 fn write_copy(file: &Path, owner: FileOwner, bytes: &[u8]) -> io::Result<TempPath> {
-    let mut time = Utc::now();
+    let mut time = Timestamp::now();
     loop {
-        let path = with_suffix(file, &time.format(".%Y%m%d%H%M%S").to_string());
+        let path = with_suffix(file, &time.strftime(".%Y%m%d%H%M%S").to_string());
         match write_new(&path, owner, bytes) {
             Err(error) if error.kind() == ErrorKind::AlreadyExists => {
-                time += chrono::Duration::seconds(1);
+                time += SignedDuration::from_secs(1);
             }
             written => return written,
         }

@@ -1,4 +1,4 @@
-use chrono::{DateTime, Utc};
+use jiff::Timestamp;
 use libqdevice::base::Fingerprint;
 use openssl::bn::BigNum;
 use openssl::hash::MessageDigest;
@@ -33,7 +33,7 @@ impl Keys {
         let key = generate_key(KeyKind::P256).unwrap();
         let name = CertifiedName::parse(name.as_bytes()).unwrap();
         let request = Request::new(&name, &key).unwrap();
-        let certificate = self.authority.certify_cluster(&request, Utc::now());
+        let certificate = self.authority.certify_cluster(&request, Timestamp::now());
         Credential {
             certificate: certificate.unwrap(),
             key,
@@ -75,11 +75,11 @@ impl Keys {
 
     /// Creates the server's database. Skips the test and returns false if NSS is not installed.
     pub(crate) fn install(&self, dir: &Path) -> bool {
-        self.install_from(dir, Utc::now())
+        self.install_from(dir, Timestamp::now())
     }
 
     /// Like [`install`](Self::install), with a server certificate valid from `begin`.
-    pub(crate) fn install_from(&self, dir: &Path, begin: DateTime<Utc>) -> bool {
+    pub(crate) fn install_from(&self, dir: &Path, begin: Timestamp) -> bool {
         std::fs::create_dir_all(dir).unwrap();
         let database = match Database::create(dir) {
             Ok(database) => database,

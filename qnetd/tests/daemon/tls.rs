@@ -2,10 +2,10 @@
 
 use crate::keys::{Keys, fingerprint_of};
 use crate::support::{Client, Daemon, PROGRAM, TestEnv, is_installed, output, stderr};
-use chrono::{TimeDelta, Utc};
+use jiff::Timestamp;
 use libqdevice::wire::{Echo, Message, Plain, PreInit};
 use openssl::ssl::{Ssl, SslContext, SslMethod, SslStream, SslVerifyMode};
-use qdevice_pki::certs::{Credential, twin_fingerprint};
+use qdevice_pki::certs::{Credential, Days, twin_fingerprint};
 use rustix::net::sockopt::set_socket_linger;
 use std::fs;
 use std::io::{ErrorKind, Read as _, Write as _};
@@ -502,7 +502,7 @@ fn starts_with_invalid_line_in_revocation_list() {
 fn expiring_certificate_is_logged_at_start() {
     let (keys, env) = (Keys::new(), TestEnv::new());
     // Certificates are valid for 100 years. This one expires in ten days.
-    let begin = Utc::now() - TimeDelta::days(36_524 - 10);
+    let begin = Timestamp::now() - Days::new(36_524 - 10).duration();
     if !keys.install_from(&env.database(), begin) {
         return;
     }

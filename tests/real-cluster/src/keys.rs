@@ -6,7 +6,7 @@ use crate::conf::CLUSTER;
 use crate::host::Host;
 use crate::program::Side;
 use anyhow::{Context as _, Result};
-use chrono::{DateTime, Utc};
+use jiff::Timestamp;
 use qdevice_pki::certs::{
     self, AUTHORITY_NICKNAME, Authority, CLUSTER_NICKNAME, CertError, CertifiedName, Credential,
     Database, KeyKind, Request, SERVER_NICKNAME, generate_key,
@@ -70,8 +70,8 @@ impl TestCertificates {
     /// expired.
     pub fn new(kind: KeyKind) -> Result<Self> {
         let authority = Authority::new(generate_key(kind)?, "1990-01-01T00:00:00Z".parse()?)?;
-        let server = server(&authority, kind, Utc::now())?;
-        let cluster = cluster(&authority, kind, CLUSTER, Utc::now())?;
+        let server = server(&authority, kind, Timestamp::now())?;
+        let cluster = cluster(&authority, kind, CLUSTER, Timestamp::now())?;
         Ok(Self {
             authority,
             kind,
@@ -92,7 +92,7 @@ impl TestCertificates {
 
     /// Creates a certificate of another cluster.
     pub fn other_cluster(&self) -> Result<Credential> {
-        cluster(&self.authority, self.kind, "other", Utc::now())
+        cluster(&self.authority, self.kind, "other", Timestamp::now())
     }
 
     /// Replaces the server's certificate database.
@@ -143,18 +143,13 @@ impl TestCertificates {
     }
 }
 
-fn server(authority: &Authority, kind: KeyKind, at: DateTime<Utc>) -> Result<Credential> {
+fn server(authority: &Authority, kind: KeyKind, at: Timestamp) -> Result<Credential> {
     let key = generate_key(kind)?;
     let certificate = authority.certify_server(&key, at)?;
     Ok(Credential { certificate, key })
 }
 
-fn cluster(
-    authority: &Authority,
-    kind: KeyKind,
-    name: &str,
-    at: DateTime<Utc>,
-) -> Result<Credential> {
+fn cluster(authority: &Authority, kind: KeyKind, name: &str, at: Timestamp) -> Result<Credential> {
     let key = generate_key(kind)?;
     let name = CertifiedName::parse(name.as_bytes()).map_err(|fault| CertError::Name {
         name: CLUSTER.to_owned(),

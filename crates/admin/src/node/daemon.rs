@@ -1,6 +1,6 @@
 //! Facts about the daemon of this node that matter for a change of its certificates.
 
-use chrono::Utc;
+use jiff::Timestamp;
 use libqdevice::client::QdeviceSettings;
 use libqdevice::report::DeviceReport;
 use qdevice_pki::certs::{CLUSTER_NICKNAME, CertError, Identity, Side};
@@ -22,7 +22,7 @@ pub(crate) fn server_name() -> String {
 
 /// Loads the certificates as the daemon does.
 pub(crate) fn identity(dir: &Path) -> Result<Identity, CertError> {
-    Identity::load(dir, CLUSTER_NICKNAME, Side::Node, Utc::now())
+    Identity::load(dir, CLUSTER_NICKNAME, Side::Node, Timestamp::now())
 }
 
 /// Configures TLS as the daemon does. A server that asks for no certificate needs none.

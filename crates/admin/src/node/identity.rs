@@ -6,7 +6,7 @@ use crate::shared::failure::Failure;
 use crate::shared::files::{Owner, beside, lock};
 use crate::shared::inventory::newest;
 use crate::shared::new_database::{NewDatabase, StagedFile};
-use chrono::Utc;
+use jiff::Timestamp;
 use libqdevice::base::shell_word;
 use openssl::x509::X509;
 use qdevice_pki::certs::{
@@ -137,7 +137,10 @@ impl NewIdentity {
             .and_then(|()| fs::File::open(&modules)?.sync_all())
             .map_err(failed)?;
         durable::exchange(&new, dir, &beside(dir, "aside")).map_err(failed)?;
-        let old = beside(dir, &format!("old-{}", Utc::now().format("%Y%m%d%H%M%S")));
+        let old = beside(
+            dir,
+            &format!("old-{}", Timestamp::now().strftime("%Y%m%d%H%M%S")),
+        );
         durable::rename(&new, &old).map_err(failed)?;
         let old = old.display();
         env.print(format_args!(

@@ -11,7 +11,7 @@ use crate::shared::failure::Failure;
 use crate::shared::files::Owner;
 use crate::shared::inventory::{certificates, must_not_be_revoked_in};
 use crate::shared::join_link::{Link, SignMe, Signed, Welcome, run_to_end};
-use chrono::Utc;
+use jiff::Timestamp;
 use libqdevice::base::hex;
 use libqdevice::wire::Hello;
 use openssl::ssl::{Ssl, SslContext, SslMethod, SslOptions, SslVersion};
@@ -70,7 +70,7 @@ fn serve(database: &Path, nicknames: &[String]) -> Result<JoinResult, String> {
         let request: SignMe = match link.receive().await {
             Ok(request) => request,
             Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => {
-                return match token.fault(Utc::now().timestamp()) {
+                return match token.fault(Timestamp::now().as_second()) {
                     None => Ok(JoinResult::Checked),
                     Some(fault) => Err(fault_text(fault)),
                 };
@@ -128,7 +128,7 @@ async fn prove(
         .map_err(|error| error.to_string())?;
     let own = key.proof(link.ssl()).map_err(|error| error.to_string())?;
     let fault = match tokens.token(hello.id) {
-        Some(token) if is_proven => match token.fault(Utc::now().timestamp()) {
+        Some(token) if is_proven => match token.fault(Timestamp::now().as_second()) {
             // A node may repeat its request after the last use. `sign` checks that.
             fault @ (None | Some(TokenFault::UsedUp)) => {
                 let welcome = Welcome::Proven {
@@ -175,7 +175,7 @@ fn sign(
     let key = request.key()?;
     let locked = LockedDir::lock(database, LOCK_TIMEOUT)?;
     let joined = JoinedDir::open(&locked, Owner::caller())?;
-    let now = Utc::now();
+    let now = Timestamp::now();
     // Read again: other nodes may have used the token, or it was revoked.
     let mut tokens = OpenTokens::read(database)?;
     let token = tokens
@@ -195,7 +195,7 @@ fn sign(
     if let Some(issued) = same_key.next() {
         return Ok(issued.certificate);
     }
-    if let Some(fault) = token.fault(now.timestamp()) {
+    if let Some(fault) = token.fault(now.as_second()) {
         return Err(Refusal::Token(fault));
     }
     // Count first: a killed run may lose a use, but never adds one.

@@ -6,11 +6,11 @@
 use crate::server::database_dir::is_ours;
 use crate::shared::failure::Failure;
 use crate::shared::inventory::date;
-use chrono::{DateTime, Utc};
+use jiff::Timestamp;
 use libqdevice::base::{Fingerprint, check_version, shell_word, text_version};
 use libqdevice::report::Moment;
 use openssl::sha::sha256;
-use qdevice_pki::certs::CertError;
+use qdevice_pki::certs::{CertError, utc};
 use qdevice_system::problem::Problem;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
@@ -25,7 +25,7 @@ pub(crate) type Files = BTreeMap<PathBuf, Vec<u8>>;
 /// The files of a complete backup.
 pub struct Backup {
     files: Files,
-    made_at: Option<DateTime<Utc>>,
+    made_at: Option<Timestamp>,
 }
 
 /// Does not show the files, because they contain keys.
@@ -61,13 +61,13 @@ impl Backup {
 
     /// Returns when the backup was made.
     pub(super) fn made_at(&self) -> Option<Moment> {
-        Some(Moment(self.made_at?.timestamp_millis().try_into().ok()?))
+        Some(Moment(self.made_at?.as_millisecond().try_into().ok()?))
     }
 
     /// Returns a phrase for the backup that says when it was made.
     pub(super) fn title(&self) -> String {
         match self.made_at {
-            Some(at) => format!("a backup that was made on {}", date(at)),
+            Some(at) => format!("a backup that was made on {}", date(utc(at))),
             None => "a backup of unknown age".to_owned(),
         }
     }
@@ -75,11 +75,11 @@ impl Backup {
 
 /// Returns the time of the oldest file. All files have the time of the backup, unless somebody has
 /// edited them.
-fn oldest_time(archive: &[u8]) -> Option<DateTime<Utc>> {
+fn oldest_time(archive: &[u8]) -> Option<Timestamp> {
     let mut archive = tar::Archive::new(archive);
     let entries = archive.entries().ok()?.map_while(Result::ok);
     let times = entries.filter_map(|entry| entry.header().mtime().ok());
-    DateTime::from_timestamp(times.filter(|time| *time > 0).min()?.try_into().ok()?, 0)
+    Timestamp::from_second(times.filter(|time| *time > 0).min()?.try_into().ok()?).ok()
 }
 
 /// Reads an archive, but only the start of a file that is obviously something else.
@@ -180,7 +180,7 @@ pub fn write(files: &Files) -> io::Result<Vec<u8>> {
         let mut header = tar::Header::new_gnu();
         header.set_size(bytes.len() as u64);
         header.set_mode(0o600);
-        header.set_mtime(Utc::now().timestamp().unsigned_abs());
+        header.set_mtime(Timestamp::now().as_second().unsigned_abs());
         archive.append_data(&mut header, path, bytes.as_slice())?;
     }
     archive.into_inner()

@@ -2,7 +2,7 @@
 
 use crate::shared::failure::Failure;
 use crate::shared::inventory::{is_authority, is_of_server};
-use chrono::Utc;
+use jiff::Timestamp;
 use openssl::x509::X509Ref;
 use qdevice_pki::certs::{
     AUTHORITY_NICKNAME, Access, Authority, CertError, Database, Identity, Offer, SERVER_NICKNAME,
@@ -17,7 +17,7 @@ use std::path::Path;
 pub(crate) fn existing_authority(dir: &Path) -> Result<Authority, CertError> {
     let mut candidates = matching(dir, |one| one.nickname == AUTHORITY_NICKNAME)?;
     if candidates.is_empty() {
-        let identity = Identity::load(dir, SERVER_NICKNAME, Side::Server, Utc::now())?;
+        let identity = Identity::load(dir, SERVER_NICKNAME, Side::Server, Timestamp::now())?;
         candidates = identity.anchors.own_issuers().to_vec();
         if identity.own.is_err() {
             candidates = own_authorities(dir)?;

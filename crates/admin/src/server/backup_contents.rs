@@ -5,7 +5,7 @@ use crate::server::host_files::{self, HostFiles};
 use crate::server::revocation;
 use crate::server::settings_plan::{CONNECTED, REGISTRY};
 use crate::shared::inventory::{Entry, Status, from_files, mark_revoked, read_crls};
-use chrono::Utc;
+use jiff::Timestamp;
 use libqdevice::base::{ClusterName, escape_controls};
 use libqdevice::server::StoredRegistry;
 use qdevice_health::events::{KnownClusters, StoredAlarms};
@@ -28,7 +28,7 @@ pub(super) fn describe(backup: &Backup, dir: &Path) -> Vec<String> {
 
 fn add_contents(lines: &mut Vec<String>, backup: &Backup, dir: &Path) -> Result<(), CertError> {
     let settings = HostFiles::of(backup)?;
-    let mut entries = from_files(dir, &Filter::All, Utc::now())?;
+    let mut entries = from_files(dir, &Filter::All, Timestamp::now())?;
     lines.push(format!("Clusters: {}", list(clusters(&entries, &settings))));
     lines.push(format!("Files: {}", list(files(backup, &settings))));
     let revoked = revocations(dir, &mut entries)?;

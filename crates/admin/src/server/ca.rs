@@ -5,11 +5,11 @@ use crate::shared::failure::{Deferred, Failure};
 use crate::shared::files::{Owner, apply_umask, lock, must_exist, read_as};
 use crate::shared::inventory::{REPLACED, must_not_be_revoked, of_cluster};
 use crate::shared::new_database::{NewDatabase, StagedFile};
-use chrono::{Days, Utc};
+use jiff::Timestamp;
 use openssl::x509::{X509, X509Ref};
 use qdevice_pki::certs::{
     AUTHORITY_FILE, AUTHORITY_NICKNAME, Access, Authority, CertError, CertifiedName, Database,
-    FileOwner, KeyKind, LockedDir, Request, SERVER_NAME, SERVER_NICKNAME, Side, Staging,
+    Days, FileOwner, KeyKind, LockedDir, Request, SERVER_NAME, SERVER_NICKNAME, Side, Staging,
     authority_file, certificate_der, fingerprint, generate_key, parse_certificate, text_and_pem,
 };
 use std::path::{Path, PathBuf};
@@ -165,7 +165,7 @@ fn create_authority(
 ) -> Result<X509, CertError> {
     let [nickname, server] = options.nicknames();
     let kind = options.key_kind;
-    let now = Utc::now();
+    let now = Timestamp::now();
     let key = generate_key(kind.unwrap_or(KeyKind::OF_AUTHORITY))?;
     let authority = Authority::named(nickname, key, latest, now)?;
     database.import_key(authority.key())?;
@@ -199,14 +199,14 @@ pub fn sign(
         ));
     }
     let locked = lock(&dir)?;
-    must_not_be_revoked(&dir, &*request.key()?, Utc::now())?;
+    must_not_be_revoked(&dir, &*request.key()?, Timestamp::now())?;
     let file = SignedFile::of(&locked, name, Owner::of(&env.server_dir()));
     let authority = match authority {
         Some(nickname) => named_authority(&dir, nickname)?,
         None => existing_authority(&dir)?,
     };
     let authority = after_certificates_of(request.name(), &dir, authority.valid_for(days))?;
-    let certificate = authority.certify_cluster(&request, Utc::now())?;
+    let certificate = authority.certify_cluster(&request, Timestamp::now())?;
     file.write(&certificate)?;
     site.record_signing(request.name().as_str());
     let stored = file.path();

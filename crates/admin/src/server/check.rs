@@ -10,7 +10,7 @@ use crate::shared::findings::Findings;
 use crate::shared::inventory::Status;
 use crate::shared::inventory::{Entry, from_files, names};
 use crate::shared::listing::renewal;
-use chrono::Utc;
+use jiff::Timestamp;
 use libqdevice::base::shell_word;
 use libqdevice::report::Code;
 use qdevice_pki::certs::{
@@ -67,7 +67,7 @@ pub fn check_moved(database: &Path) -> Option<String> {
 /// Checks the further certificates of `-S cert_nickname`, and their CAs.
 fn check_others(dir: &Path, first: &Identity, nicknames: &[String], findings: &mut Findings) {
     for nickname in nicknames {
-        let loaded = Identity::load(dir, nickname, Side::Server, Utc::now());
+        let loaded = Identity::load(dir, nickname, Side::Server, Timestamp::now());
         let Some(identity) = findings.or_failed(loaded) else {
             continue;
         };
@@ -85,8 +85,9 @@ fn check_offer(dir: &Path, nicknames: &[String], findings: &mut Findings) {
     let offer = match Offer::load(dir, nicknames) {
         Ok(offer) => offer,
         Err(error) => {
-            let own =
-                |nickname: &String| Identity::load(dir, nickname, Side::Server, Utc::now())?.own;
+            let own = |nickname: &String| {
+                Identity::load(dir, nickname, Side::Server, Timestamp::now())?.own
+            };
             // Otherwise the error has been reported with its certificate.
             if nicknames.iter().all(|nickname| own(nickname).is_ok()) {
                 findings.failed(&error);
@@ -244,7 +245,7 @@ fn check_crls(dir: &Path, crls: &Crls, findings: &mut Findings) {
 /// Checks the latest certificate of each cluster, if its file still exists.
 fn check_clusters(site: &ArbiterSite, identity: &Identity, findings: &mut Findings) {
     let dir = &site.database;
-    let mut entries = match from_files(dir, &Filter::All, Utc::now()) {
+    let mut entries = match from_files(dir, &Filter::All, Timestamp::now()) {
         Ok(entries) => entries,
         Err(error) => return findings.failed(&error),
     };

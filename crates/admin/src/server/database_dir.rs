@@ -8,7 +8,7 @@
 use crate::server::joined::JoinedDir;
 use crate::shared::files::{Owner, beside, names_in};
 use crate::shared::other_files::other_file;
-use chrono::Utc;
+use jiff::Timestamp;
 use qdevice_pki::certs::DenyList;
 use qdevice_system::durable;
 use rustix::fs::{AtFlags, CWD, StatxAttributes, StatxFlags, statx};
@@ -84,7 +84,10 @@ pub(super) fn spare(dir: &Path, suffix: &str) -> PathBuf {
 
 /// Returns a [`spare`] path for a database that is no longer used.
 pub(super) fn old(dir: &Path) -> PathBuf {
-    spare(dir, &format!("old-{}", Utc::now().format("%Y%m%d%H%M%S")))
+    spare(
+        dir,
+        &format!("old-{}", Timestamp::now().strftime("%Y%m%d%H%M%S")),
+    )
 }
 
 /// Whether a file system or another directory is mounted on `dir`. A link is not a mount point.

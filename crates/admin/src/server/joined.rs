@@ -7,7 +7,7 @@ use crate::server::ca::after_certificates_of;
 use crate::shared::failure::Failure;
 use crate::shared::files::{Owner, open_unlinked};
 use crate::shared::inventory::{JOINED, JOINED_FILE, JOINED_NODE};
-use chrono::Utc;
+use jiff::Timestamp;
 use libqdevice::base::hex;
 use openssl::x509::X509;
 use qdevice_pki::certs::{
@@ -66,7 +66,7 @@ impl JoinedDir {
         node: &str,
     ) -> Result<X509, Failure> {
         let authority = after_certificates_of(request.name(), &self.database, authority)?;
-        let certificate = authority.certify_cluster(request, Utc::now())?;
+        let certificate = authority.certify_cluster(request, Timestamp::now())?;
         self.store(&certificate, node)?;
         Ok(certificate)
     }

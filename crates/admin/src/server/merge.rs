@@ -11,7 +11,7 @@ use crate::server::revocation::publish;
 use crate::shared::failure::Failure;
 use crate::shared::inventory::{Entry, Status, from_files, mark_revoked, newest, read_crls};
 use crate::shared::option_values::cluster_name;
-use chrono::Utc;
+use jiff::Timestamp;
 use libqdevice::base::{Fingerprint, shell_word};
 use openssl::x509::X509;
 use qdevice_pki::certs::{
@@ -83,7 +83,7 @@ impl fmt::Display for Merged {
 /// is interrupted.
 pub(super) fn merge(backup: &Path, database: &LockedDir) -> Result<Merged, Failure> {
     let revoked = read_deny_list(backup)?;
-    let mut valid = from_files(database.dir(), &Filter::All, Utc::now())?;
+    let mut valid = from_files(database.dir(), &Filter::All, Timestamp::now())?;
     let known = valid.iter().map(|entry| entry.fingerprint).collect();
     mark_revoked(database.dir(), &mut valid)?;
     valid.retain(|entry| entry.status != Status::Revoked);
@@ -157,7 +157,7 @@ fn add_certificates(
     known: &BTreeSet<Fingerprint>,
 ) -> Result<usize, Failure> {
     let owner = owner_of(database.dir());
-    let mut new = from_files(backup, &Filter::All, Utc::now())?;
+    let mut new = from_files(backup, &Filter::All, Timestamp::now())?;
     new.retain(|entry| !known.contains(&entry.fingerprint));
     for Entry {
         node,
@@ -238,7 +238,7 @@ fn add_server_certificates(backup: &Path, database: &LockedDir) -> Result<bool, 
         if is_outdated(&newest(backup, &nickname)?) {
             continue;
         }
-        let own = match Identity::load(backup, &nickname, Side::Server, Utc::now())?.own {
+        let own = match Identity::load(backup, &nickname, Side::Server, Timestamp::now())?.own {
             // This is the certificate of another arbiter, which the database only trusts.
             Err(CertError::NoKey { .. }) => continue,
             own => own?,

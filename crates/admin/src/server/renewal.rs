@@ -9,12 +9,12 @@ use crate::shared::failure::Failure;
 use crate::shared::files::{Owner, lock, must_exist, read_as};
 use crate::shared::inventory::{Status, certificates, date, must_be_renewable, names, newest};
 use crate::shared::option_values::cluster_name;
-use chrono::{Days, Utc};
+use jiff::Timestamp;
 use libqdevice::base::shell_word;
 use openssl::x509::X509;
 use qdevice_health::events::EventKind;
 use qdevice_pki::certs::{
-    Access, CertError, CertifiedName, Database, Description, Filter, Identity, Key, KeyKind,
+    Access, CertError, CertifiedName, Database, Days, Description, Filter, Identity, Key, KeyKind,
     LockedDir, Profile, SERVER_NICKNAME, Side, certified_names, generate_key, kind_of,
     parse_certificate,
 };
@@ -69,7 +69,7 @@ fn renewable<'a>(
 ) -> Result<(SignedFile<'a>, X509), Failure> {
     let file = SignedFile::of(locked, name, Owner::of(server_dir(dir)));
     let old = certificate_to_renew(&file, given, name)?;
-    must_be_renewable(dir, &old, Utc::now())?;
+    must_be_renewable(dir, &old, Timestamp::now())?;
     Ok((file, old))
 }
 
@@ -100,7 +100,7 @@ pub(super) fn renew_shared(
     let nodes_with_own = nodes_with_own(dir, &name)?;
     let authority = authority_for(dir, &old)?.valid_for(days);
     let authority = after_certificates_of(&name, dir, authority)?;
-    let certificate = authority.renew(&old, Profile::Cluster, Utc::now())?;
+    let certificate = authority.renew(&old, Profile::Cluster, Timestamp::now())?;
     file.write(&certificate)?;
     site.record_signing(name.as_str());
     Ok(Renewed {
@@ -113,8 +113,13 @@ pub(super) fn renew_shared(
 
 /// Returns the nodes of a cluster that have joined with their own certificates.
 fn nodes_with_own(dir: &Path, name: &CertifiedName) -> Result<BTreeSet<String>, CertError> {
-    let entries =
-        certificates(dir, Side::Server, &Filter::Name(name.as_str()), Utc::now())?.into_iter();
+    let entries = certificates(
+        dir,
+        Side::Server,
+        &Filter::Name(name.as_str()),
+        Timestamp::now(),
+    )?
+    .into_iter();
     let valid = entries
         .filter(|entry| entry.clusters == [name.as_str()] && entry.status != Status::Revoked);
     Ok(valid.filter_map(|entry| entry.node).collect())
@@ -200,7 +205,7 @@ fn successor(
     nickname: &str,
     days: Option<Days>,
 ) -> Result<(X509, Option<Key>), CertError> {
-    let now = Utc::now();
+    let now = Timestamp::now();
     let old = match newest(dir, nickname) {
         Ok(old) => old,
         // The daemon would keep using a certificate with another nickname.

@@ -18,7 +18,7 @@ use crate::shared::failure::Failure;
 use crate::shared::files::{Owner, lock, open_unlinked};
 use crate::shared::inventory::from_files;
 use crate::shared::other_files::other_file;
-use chrono::Utc;
+use jiff::Timestamp;
 use libqdevice::base::shell_word;
 use qdevice_health::events::EventKind;
 use qdevice_pki::certs::{CertError, Database, FileOwner, Filter, LockedDir, certificate_der};
@@ -130,7 +130,7 @@ fn keep_identity(site: &ArbiterSite, new: &Path, locked: &LockedDir) -> Result<M
     // Another machine may have given votes under this identity. The server ignores state that is
     // older than its database.
     let touched = File::open(locked.dir())
-        .and_then(|dir| dir.set_modified(Utc::now().into()))
+        .and_then(|dir| dir.set_modified(Timestamp::now().try_into().map_err(io::Error::other)?))
         .and_then(|()| durable::sync_dir(locked.dir()));
     touched.map_err(|error| CertError::file(locked.dir(), error))?;
     merged
@@ -233,7 +233,7 @@ fn same_authority(one: &Path, other: &Path) -> bool {
 /// Fails if the server has already signed certificates. `certificates` names the file without which
 /// `dir` is not a database.
 fn must_be_unused(dir: &Path, certificates: &str) -> Result<(), Failure> {
-    let signed = from_files(dir, &Filter::All, Utc::now())?;
+    let signed = from_files(dir, &Filter::All, Timestamp::now())?;
     let mut clusters: Vec<String> = signed
         .into_iter()
         .flat_map(|entry| entry.clusters)

@@ -6,14 +6,14 @@ use crate::shared::failure::Failure;
 use crate::shared::files::{lock, must_exist, read_as};
 use crate::shared::inventory::{self, Entry, Location, Status, date};
 use crate::shared::option_values::cluster_name;
-use chrono::{DateTime, Utc};
+use jiff::Timestamp;
 use libqdevice::base::{Fingerprint, shell_word};
 use libqdevice::report::ClusterList;
 use qdevice_health::events::EventKind;
 use qdevice_pki::certs::{
     CertError, CertifiedName, Database, DenyList, FileOwner, Filter, LockedDir, Role, Side,
     Staging, issued_by, parse_certificate, read_deny_list, twin_fingerprint,
-    twin_fingerprint_below,
+    twin_fingerprint_below, utc,
 };
 use qdevice_system::answer::Source;
 use qdevice_system::ipc::QnetdJson;
@@ -47,7 +47,7 @@ impl Revocation {
     }
 
     /// Returns the certificates of the database, and at least those files that this may concern.
-    fn candidates(&self, dir: &Path, now: DateTime<Utc>) -> Result<Vec<Entry>, CertError> {
+    fn candidates(&self, dir: &Path, now: Timestamp) -> Result<Vec<Entry>, CertError> {
         let filter = match self {
             Self::Cluster(cluster) | Self::Node { cluster, .. } => Filter::Name(cluster),
             Self::Fingerprint(wanted) => Filter::Fingerprint(*wanted),
@@ -133,7 +133,7 @@ pub(super) fn describe_selected(
     revocation: &Revocation,
 ) -> Result<Vec<String>, Failure> {
     Database::existing_files(dir)?;
-    let now = Utc::now();
+    let now = Timestamp::now();
     let entries = revocation.candidates(dir, now)?;
     let selected = selected(revocation, dir, &entries, now)?;
     Ok(selected.into_iter().map(|one| one.what).collect())
@@ -143,7 +143,7 @@ pub(super) fn describe_selected(
 pub(super) fn revoke(site: &ArbiterSite, revocation: &Revocation) -> Result<Revoked, Failure> {
     let dir = &site.database;
     Database::existing_files(dir)?;
-    let now = Utc::now();
+    let now = Timestamp::now();
     let locked = lock(dir)?;
     let entries = revocation.candidates(dir, now)?;
     let mut list = read_deny_list(dir)?;
@@ -154,7 +154,7 @@ pub(super) fn revoke(site: &ArbiterSite, revocation: &Revocation) -> Result<Revo
         clusters.extend(one.clusters.iter().cloned());
         let is_new = list.add(
             one.fingerprint,
-            &format!("{}; revoked on {}", one.what, date(now)),
+            &format!("{}; revoked on {}", one.what, date(utc(now))),
         );
         if let Some(twin) = one.twin {
             list.add(twin, DenyList::TWIN_NOTE);
@@ -196,7 +196,7 @@ pub(super) fn check_connected(site: &ArbiterSite, revocation: &Revocation) -> Re
     if users.is_empty() {
         return Ok(());
     }
-    let recorded = inventory::from_files(dir, &Filter::Name(cluster), Utc::now())?;
+    let recorded = inventory::from_files(dir, &Filter::Name(cluster), Timestamp::now())?;
     let denied = read_deny_list(dir)?;
     let known: BTreeSet<String> = recorded
         .iter()
@@ -236,7 +236,7 @@ pub(super) fn danger_to_other_nodes(
     let Revocation::Node { cluster, node } = revocation else {
         return Ok(None);
     };
-    let now = Utc::now();
+    let now = Timestamp::now();
     let entries = revocation.candidates(dir, now)?;
     let mut users = users_of_certificates(cluster, site.daemon());
     let others: Vec<String> = selected(revocation, dir, &entries, now)?
@@ -318,7 +318,7 @@ fn selected(
     revocation: &Revocation,
     dir: &Path,
     entries: &[Entry],
-    now: DateTime<Utc>,
+    now: Timestamp,
 ) -> Result<Vec<Selected>, Failure> {
     match revocation {
         Revocation::Cluster(cluster) => select_by_name(cluster, None, dir, entries),
@@ -343,7 +343,7 @@ fn select_by_fingerprint(fingerprint: Fingerprint, entries: &[Entry]) -> Result<
     Ok(Selected::of(entry, entries)?)
 }
 
-fn select_in_file(file: &Path, entries: &[Entry], now: DateTime<Utc>) -> Result<Selected, Failure> {
+fn select_in_file(file: &Path, entries: &[Entry], now: Timestamp) -> Result<Selected, Failure> {
     must_exist(file)?;
     let certificate = read_as(file, parse_certificate)?;
     let entry = Entry::of(

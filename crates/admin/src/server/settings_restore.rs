@@ -11,7 +11,7 @@ use crate::server::settings_plan::{
 };
 use crate::server::site::ArbiterSite;
 use crate::shared::inventory::has_clusters;
-use chrono::Utc;
+use jiff::Timestamp;
 use libqdevice::base::escape_controls;
 use qdevice_health::events::{KnownClusters, StoredAlarms};
 use qdevice_pki::certs::CertError;
@@ -41,7 +41,7 @@ pub(super) fn restore(
     let mut restore = Restore {
         existing,
         daemon: owner_of(&site.database).ids(),
-        suffix: Utc::now().format("old-%Y%m%d%H%M%S%3f").to_string(),
+        suffix: Timestamp::now().strftime("old-%Y%m%d%H%M%S%3f").to_string(),
         report: Vec::new(),
     };
     let files = settings.files();

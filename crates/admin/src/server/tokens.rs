@@ -9,10 +9,12 @@ use crate::shared::failure::Failure;
 use crate::shared::files::lock;
 use crate::shared::inventory::{Entry, Status, date, mark_revoked, of_cluster};
 use crate::shared::option_values::cluster_name;
-use chrono::Utc;
+use jiff::Timestamp;
 use libqdevice::base::{host_text, shell_word};
 use qdevice_health::events::EventKind;
-use qdevice_pki::certs::{CertError, CertifiedName, Database, JoinToken, LockedDir, OpenTokens};
+use qdevice_pki::certs::{
+    CertError, CertifiedName, Database, JoinToken, LockedDir, OpenTokens, utc,
+};
 use qdevice_system::problem::Problem;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
@@ -93,23 +95,23 @@ pub(super) fn issue(site: &ArbiterSite, request: &TokenRequest) -> Result<Issued
     let joined = JoinedDir::create(&locked, owner_of(dir))?;
     let authority = enrolling_authority(dir, &site.nicknames())?;
     let token = JoinToken::new(host, port, authority.certificate())?;
-    let now = Utc::now();
+    let now = Timestamp::now();
     let expires = now + request.lifetime;
     let old_tokens = OpenTokens::read(dir)?;
     let mut tokens = old_tokens.clone();
     tokens.add(
         &token.key()?,
         &name,
-        expires.timestamp(),
+        expires.as_second(),
         request.uses,
-        now.timestamp(),
+        now.as_second(),
     );
     address.remember(dir, &joined, &request.cluster)?;
     joined.write_tokens(&tokens)?;
     let issued = Issued {
         token: token.to_string(),
         address: host_text(&token.host, token.port),
-        expires: date(expires),
+        expires: date(utc(expires)),
         warnings,
     };
     if let Err(failure) = check_readable(site) {
@@ -193,7 +195,7 @@ pub(super) fn end_tokens(database: &LockedDir, name: &CertifiedName) -> Result<u
     if tokens == OpenTokens::default() {
         return Ok(0);
     }
-    let ended = tokens.revoke(name, Utc::now().timestamp());
+    let ended = tokens.revoke(name, Timestamp::now().as_second());
     JoinedDir::open(database, owner_of(database.dir()))?.write_tokens(&tokens)?;
     Ok(ended)
 }

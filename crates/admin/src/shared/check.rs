@@ -3,7 +3,7 @@
 use crate::shared::findings::{Findings, capitalized};
 use crate::shared::inventory::{Entry, Location, Status, date};
 use crate::shared::listing::renewal;
-use chrono::Utc;
+use jiff::Timestamp;
 use libqdevice::base::shell_word;
 use libqdevice::report::Code;
 use openssl::ssl::{SslContextBuilder, SslMethod};
@@ -23,7 +23,7 @@ pub(crate) fn load_identity(
 ) -> Option<Identity> {
     findings.or_failed(Database::open(dir, Access::Read))?;
     findings.ok(format!("The database in {} is readable", dir.display()));
-    let identity = findings.or_failed(Identity::load(dir, nickname, side, Utc::now()))?;
+    let identity = findings.or_failed(Identity::load(dir, nickname, side, Timestamp::now()))?;
     if identity.anchor_source == AnchorSource::Nickname {
         findings.warning(
             Code::CaNotPublished,
@@ -44,7 +44,8 @@ pub(crate) fn load_identity(
 /// Checks the dates of a certificate in use.
 pub(crate) fn check_dates(role: Role, certificate: &X509, side: Side, findings: &mut Findings) {
     let location = Location::Database(String::new());
-    let Some(entry) = findings.or_failed(Entry::of(role, location, certificate, Utc::now())) else {
+    let Some(entry) = findings.or_failed(Entry::of(role, location, certificate, Timestamp::now()))
+    else {
         return;
     };
     let Some(warning) = entry.date_warning() else {

@@ -2,7 +2,8 @@
 
 use crate::shared::failure::Failure;
 use crate::shared::files;
-use chrono::{DateTime, Utc};
+use jiff::Timestamp;
+use jiff::civil::DateTime;
 use libqdevice::base::{Fingerprint, is_unprintable};
 use openssl::pkey::{HasPublic, PKeyRef};
 use openssl::x509::{X509, X509Ref};
@@ -60,7 +61,7 @@ impl Entry {
         role: Role,
         location: Location,
         certificate: &X509Ref,
-        now: DateTime<Utc>,
+        now: Timestamp,
     ) -> Result<Self, CertError> {
         let description = Description::of(certificate)?;
         let clusters = match role {
@@ -127,9 +128,9 @@ impl Entry {
     }
 }
 
-/// Formats a time.
-pub(crate) fn date(moment: DateTime<Utc>) -> String {
-    moment.format("%Y-%m-%dT%H:%M:%SZ").to_string()
+/// Formats a time that is in UTC.
+pub(crate) fn date(moment: DateTime) -> String {
+    moment.strftime("%Y-%m-%dT%H:%M:%SZ").to_string()
 }
 
 /// Returns the names in a certificate, for display.
@@ -146,7 +147,7 @@ pub(crate) fn certificates(
     dir: &Path,
     side: Side,
     filter: &Filter<'_>,
-    now: DateTime<Utc>,
+    now: Timestamp,
 ) -> Result<Vec<Entry>, CertError> {
     let mut entries = from_database(dir, now)?;
     let used_by_daemon = used_by_daemon(dir, side, now);
@@ -187,7 +188,7 @@ pub(crate) fn read_crls(dir: &Path) -> Result<Crls, CertError> {
 pub(crate) fn from_files(
     dir: &Path,
     filter: &Filter<'_>,
-    now: DateTime<Utc>,
+    now: Timestamp,
 ) -> Result<Vec<Entry>, CertError> {
     let read = |names: Vec<String>| {
         let entries = names
@@ -204,7 +205,7 @@ pub(crate) fn from_files(
 
 /// Returns the certificates that this server has signed for exactly this name.
 pub(crate) fn of_cluster(dir: &Path, name: &str) -> Result<Vec<Entry>, CertError> {
-    let mut entries = from_files(dir, &Filter::Name(name), Utc::now())?;
+    let mut entries = from_files(dir, &Filter::Name(name), Timestamp::now())?;
     entries.retain(|entry| entry.clusters == [name]);
     Ok(entries)
 }
@@ -212,7 +213,7 @@ pub(crate) fn of_cluster(dir: &Path, name: &str) -> Result<Vec<Entry>, CertError
 /// Returns the clusters for which this server has signed certificates, and whether any of these has
 /// not been revoked.
 pub(crate) fn clusters(dir: &Path) -> Result<BTreeMap<String, bool>, CertError> {
-    let mut entries = from_files(dir, &Filter::All, Utc::now())?;
+    let mut entries = from_files(dir, &Filter::All, Timestamp::now())?;
     mark_revoked(dir, &mut entries)?;
     let mut clusters = BTreeMap::new();
     for entry in entries {
@@ -226,7 +227,7 @@ pub(crate) fn clusters(dir: &Path) -> Result<BTreeMap<String, bool>, CertError> 
 /// Whether this server has signed a certificate for any cluster.
 pub(crate) fn has_clusters(dir: &Path) -> Result<bool, CertError> {
     for name in [files_of_clusters(dir)?, files_of_nodes(dir)?].concat() {
-        let entry = from_file(dir, name, &Filter::All, Utc::now()).transpose()?;
+        let entry = from_file(dir, name, &Filter::All, Timestamp::now()).transpose()?;
         if entry.is_some_and(|entry| !entry.clusters.is_empty()) {
             return Ok(true);
         }
@@ -271,7 +272,7 @@ fn from_file(
     dir: &Path,
     name: String,
     filter: &Filter<'_>,
-    now: DateTime<Utc>,
+    now: Timestamp,
 ) -> Option<Result<Entry, CertError>> {
     let bytes = files::read(&dir.join(&name)).ok()?;
     if !filter.passes(&bytes) {
@@ -298,7 +299,7 @@ fn node_of(bytes: &[u8]) -> Option<String> {
 pub(crate) fn must_not_be_revoked<T: HasPublic>(
     dir: &Path,
     key: &PKeyRef<T>,
-    now: DateTime<Utc>,
+    now: Timestamp,
 ) -> Result<(), Failure> {
     let entries = certificates(dir, Side::Server, &Filter::key(key), now)?;
     must_not_be_revoked_in(&entries, key)
@@ -308,7 +309,7 @@ pub(crate) fn must_not_be_revoked<T: HasPublic>(
 pub(crate) fn must_be_renewable(
     dir: &Path,
     certificate: &X509Ref,
-    now: DateTime<Utc>,
+    now: Timestamp,
 ) -> Result<(), Failure> {
     let key = certificate
         .public_key()
@@ -340,7 +341,7 @@ pub(crate) fn must_not_be_revoked_in<T: HasPublic>(
     )))
 }
 
-fn from_database(dir: &Path, now: DateTime<Utc>) -> Result<Vec<Entry>, CertError> {
+fn from_database(dir: &Path, now: Timestamp) -> Result<Vec<Entry>, CertError> {
     let database = Database::open(dir, Access::Read)?;
     let mut entries = Vec::new();
     for stored in database.certificates()? {
@@ -385,7 +386,7 @@ pub(crate) fn is_of_server(stored: &Stored) -> bool {
 }
 
 /// Returns the fingerprint of the certificate that the daemon of this host uses.
-fn used_by_daemon(dir: &Path, side: Side, now: DateTime<Utc>) -> Option<Fingerprint> {
+fn used_by_daemon(dir: &Path, side: Side, now: Timestamp) -> Option<Fingerprint> {
     let nickname = match side {
         Side::Server => SERVER_NICKNAME,
         Side::Node => CLUSTER_NICKNAME,

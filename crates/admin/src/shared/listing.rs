@@ -2,9 +2,10 @@
 
 use crate::shared::env::Env;
 use crate::shared::inventory::{self, Entry, Location, Status, date};
-use chrono::{DateTime, Utc};
+use jiff::Timestamp;
 use qdevice_pki::certs::{
-    CertError, Filter, OpenToken, OpenTokens, Phase, Role, Side, renewal_command, with_database,
+    CertError, Filter, OpenToken, OpenTokens, Phase, Role, Side, renewal_command, utc_from_seconds,
+    with_database,
 };
 use qdevice_system::Format;
 use serde::{Serialize, Serializer};
@@ -16,7 +17,7 @@ use std::path::{Path, PathBuf};
 pub struct Listing {
     dir: PathBuf,
     side: Side,
-    now: DateTime<Utc>,
+    now: Timestamp,
     entries: Vec<Entry>,
     /// Only their owner can read the tokens, so an error must not hide the certificates.
     tokens: Result<Vec<Token>, CertError>,
@@ -24,7 +25,7 @@ pub struct Listing {
 
 impl Listing {
     pub fn read(dir: &Path, side: Side) -> Result<Self, CertError> {
-        let now = Utc::now();
+        let now = Timestamp::now();
         Ok(Self {
             entries: inventory::certificates(dir, side, &Filter::All, now)?,
             tokens: match side {
@@ -67,7 +68,7 @@ impl fmt::Display for Listing {
 impl Serialize for Listing {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let certificate =
-            |entry: &Entry| Certificate::of(entry, (entry.description.end - self.now).num_days());
+            |entry: &Entry| Certificate::of(entry, entry.description.days_left(self.now));
         let list = List {
             schema: SCHEMA,
             report: LIST_REPORT,
@@ -128,16 +129,14 @@ impl Token {
     }
 }
 
-fn open_tokens(dir: &Path, now: DateTime<Utc>) -> Result<Vec<Token>, CertError> {
+fn open_tokens(dir: &Path, now: Timestamp) -> Result<Vec<Token>, CertError> {
     let describe = |token: &OpenToken| Token {
         cluster: token.cluster.clone(),
-        expires: date(
-            DateTime::from_timestamp(token.expires, 0).unwrap_or(DateTime::<Utc>::MAX_UTC),
-        ),
+        expires: date(utc_from_seconds(token.expires)),
         uses_left: u64::from(token.uses) - token.nodes.len() as u64,
     };
     Ok(OpenTokens::read(dir)?
-        .usable(now.timestamp())
+        .usable(now.as_second())
         .map(describe)
         .collect())
 }

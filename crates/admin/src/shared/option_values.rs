@@ -1,8 +1,8 @@
 //! Parsers for the values of command line options.
 
 use crate::shared::failure::Failure;
-pub use chrono::Days;
 use libqdevice::base::Fingerprint;
+pub use qdevice_pki::certs::Days;
 use qdevice_pki::certs::{CertError, CertifiedName, KeyKind, parse_address};
 use qdevice_system::options::Given;
 use std::ffi::OsStr;
@@ -85,7 +85,7 @@ pub fn days(text: &str) -> Result<Days, String> {
 }
 
 /// Longest lifetime in days: 100 years, which is also the default.
-const MOST_DAYS: u64 = 36525;
+const MOST_DAYS: u32 = 36525;
 
 pub fn host(text: &str) -> Result<(String, u16), String> {
     let address = parse_address(text.trim()).map(|(host, port)| (host, port.unwrap_or(5403)));

@@ -1,11 +1,13 @@
 use super::certificate::{Description, host_names, issued_by};
+use super::dates::{Days, to_asn1, utc};
 use super::error::CertError;
 use super::key::{Key, digest_for};
 use super::names::{AUTHORITY_NAME, SERVER_NAME};
 use super::profile::Profile;
 use super::request::{Request, certified_name, subject};
-use chrono::{DateTime, Days, TimeDelta, Utc};
-use openssl::asn1::{Asn1Integer, Asn1Time};
+use jiff::civil::DateTime;
+use jiff::{SignedDuration, Span, Timestamp};
+use openssl::asn1::Asn1Integer;
 use openssl::bn::BigNum;
 use openssl::error::ErrorStack;
 use openssl::pkey::{PKey, PKeyRef, Public};
@@ -22,15 +24,15 @@ use openssl::x509::{X509, X509Builder, X509NameRef, X509Ref};
 pub struct Authority {
     certificate: X509,
     key: Key,
-    /// Lifetime of new certificates. `None` means [`Profile::LIFETIME`].
+    /// Lifetime of new certificates. `None` means [`Profile::LIFETIME_YEARS`].
     days: Option<Days>,
     /// Start date of the certificate to replace. New certificates start later than this date.
-    replaced: Option<DateTime<Utc>>,
+    replaced: Option<DateTime>,
 }
 
 impl Authority {
     /// Creates a new CA with a self-signed certificate.
-    pub fn new(key: Key, now: DateTime<Utc>) -> Result<Self, CertError> {
+    pub fn new(key: Key, now: Timestamp) -> Result<Self, CertError> {
         Self::named(AUTHORITY_NAME, key, None, now)
     }
 
@@ -42,12 +44,12 @@ impl Authority {
         name: &str,
         key: Key,
         latest: Option<&X509Ref>,
-        now: DateTime<Utc>,
+        now: Timestamp,
     ) -> Result<Self, CertError> {
         let latest = latest.map(Description::of).transpose()?;
         let mut lifetime = lifetime(now, None, latest.as_ref().map(|latest| latest.begin));
         if let Some(latest) = latest {
-            lifetime.0 = lifetime.0.max(latest.begin.min(now));
+            lifetime.0 = lifetime.0.max(latest.begin.min(utc(now)));
         }
         let build = || {
             let name = subject(name)?;
@@ -82,7 +84,7 @@ impl Authority {
         }
     }
 
-    /// Sets the lifetime of new certificates. `None` means [`Profile::LIFETIME`].
+    /// Sets the lifetime of new certificates. `None` means [`Profile::LIFETIME_YEARS`].
     #[must_use]
     pub fn valid_for(mut self, days: Option<Days>) -> Self {
         self.days = days;
@@ -112,7 +114,7 @@ impl Authority {
     }
 
     /// Issues the server's certificate.
-    pub fn certify_server(&self, key: &Key, now: DateTime<Utc>) -> Result<X509, CertError> {
+    pub fn certify_server(&self, key: &Key, now: Timestamp) -> Result<X509, CertError> {
         let build = || {
             let name = subject(SERVER_NAME)?;
             self.certify(Profile::Server, &name, &*public_half(key)?, now)
@@ -125,18 +127,14 @@ impl Authority {
         &self,
         old: &X509Ref,
         key: &Key,
-        now: DateTime<Utc>,
+        now: Timestamp,
     ) -> Result<X509, CertError> {
         let public = public_half(key).map_err(CertError::openssl("reading the new key"))?;
         self.reissue(old, Profile::Server, &public, now)
     }
 
     /// Issues the certificate that a cluster has requested.
-    pub fn certify_cluster(
-        &self,
-        request: &Request,
-        now: DateTime<Utc>,
-    ) -> Result<X509, CertError> {
+    pub fn certify_cluster(&self, request: &Request, now: Timestamp) -> Result<X509, CertError> {
         let request = request.inner();
         let build = || {
             let public = request.public_key()?;
@@ -150,7 +148,7 @@ impl Authority {
         &self,
         certificate: &X509Ref,
         profile: Profile,
-        now: DateTime<Utc>,
+        now: Timestamp,
     ) -> Result<X509, CertError> {
         if !issued_by(certificate, &self.certificate) {
             return Err(CertError::Request(
@@ -177,10 +175,10 @@ impl Authority {
         old: &X509Ref,
         profile: Profile,
         public: &PKeyRef<Public>,
-        now: DateTime<Utc>,
+        now: Timestamp,
     ) -> Result<X509, CertError> {
         let begin = Description::of(old)?.begin;
-        let past = self.replaced.filter(|replaced| *replaced < now);
+        let past = self.replaced.filter(|replaced| *replaced < utc(now));
         let lifetime = lifetime(now, self.days, past.max(Some(begin)));
         let names = (old.subject_name(), &host_names(old)[..]);
         let issuer = Some(&*self.certificate);
@@ -193,7 +191,7 @@ impl Authority {
         profile: Profile,
         name: &X509NameRef,
         public: &PKeyRef<Public>,
-        now: DateTime<Utc>,
+        now: Timestamp,
     ) -> Result<X509, ErrorStack> {
         let lifetime = lifetime(now, self.days, self.replaced);
         let issuer = Some(&*self.certificate);
@@ -231,24 +229,27 @@ fn issue(
     Ok(builder.build())
 }
 
-/// Start and end of the validity.
-type Lifetime = (DateTime<Utc>, DateTime<Utc>);
+/// Start and end of the validity, in UTC.
+type Lifetime = (DateTime, DateTime);
 
 /// Returns the validity of a new certificate.
 ///
 /// The validity starts [`Profile::BACKDATED_BY`] before `now`, but later than `replaced`, the start
 /// of the old certificate. A `replaced` time in the future is ignored.
-fn lifetime(now: DateTime<Utc>, days: Option<Days>, replaced: Option<DateTime<Utc>>) -> Lifetime {
-    let begin = now.checked_sub_days(Profile::BACKDATED_BY).unwrap_or(now);
+fn lifetime(now: Timestamp, days: Option<Days>, replaced: Option<DateTime>) -> Lifetime {
+    let now = utc(now);
+    let begin = now
+        .checked_sub(Profile::BACKDATED_BY.duration())
+        .unwrap_or(now);
     let after_replaced =
-        replaced.and_then(|replaced| replaced.checked_add_signed(TimeDelta::seconds(1)));
+        replaced.and_then(|replaced| replaced.checked_add(SignedDuration::from_secs(1)).ok());
     let begin = match after_replaced {
         Some(earliest) if earliest <= now => earliest.max(begin),
         Some(_) | None => begin,
     };
     let end = match days {
-        Some(days) => now.checked_add_days(days),
-        None => now.checked_add_months(Profile::LIFETIME),
+        Some(days) => now.checked_add(days.duration()),
+        None => now.checked_add(Span::new().years(Profile::LIFETIME_YEARS)),
     };
     (begin, end.unwrap_or(now))
 }
@@ -259,8 +260,8 @@ fn set_lifetime(
     (begin, end): Lifetime,
     issuer: Option<&X509Ref>,
 ) -> Result<(), ErrorStack> {
-    let start = asn1(begin)?;
-    let end = asn1(end)?;
+    let start = to_asn1(begin)?;
+    let end = to_asn1(end)?;
     let Some(issuer) = issuer else {
         builder.set_not_before(&start)?;
         return builder.set_not_after(&end);
@@ -319,10 +320,6 @@ fn serial() -> Result<Asn1Integer, ErrorStack> {
     Asn1Integer::from_bn(&*BigNum::from_slice(&bytes)?)
 }
 
-fn asn1(moment: DateTime<Utc>) -> Result<Asn1Time, ErrorStack> {
-    Asn1Time::from_str_x509(&moment.format("%Y%m%d%H%M%SZ").to_string())
-}
-
 fn public_half(key: &Key) -> Result<PKey<Public>, ErrorStack> {
     PKey::public_key_from_der(&key.public_key_to_der()?)
 }
@@ -337,11 +334,11 @@ mod tests {
     use openssl::x509::store::X509StoreBuilder;
     use openssl::x509::verify::X509VerifyParam;
 
-    fn moment(text: &str) -> DateTime<Utc> {
+    fn moment(text: &str) -> Timestamp {
         text.parse().unwrap()
     }
 
-    fn now() -> DateTime<Utc> {
+    fn now() -> Timestamp {
         moment("2026-11-23T12:00:00Z")
     }
 
@@ -359,7 +356,7 @@ mod tests {
         store.add_cert(authority.certificate().to_owned()).unwrap();
         let mut param = X509VerifyParam::new().unwrap();
         param.set_purpose(purpose).unwrap();
-        param.set_time(now().timestamp());
+        param.set_time(now().as_second());
         store.set_param(&param).unwrap();
         let mut context = X509StoreContext::new().unwrap();
         let chain = Stack::new().unwrap();
@@ -405,6 +402,12 @@ mod tests {
             certificate.not_after().to_string(),
             "Nov 23 12:00:00 2126 GMT"
         );
+    }
+
+    #[test]
+    fn lifetime_from_leap_day_ends_on_last_day_of_february() {
+        let (_, end) = lifetime(moment("2000-02-29T12:00:00Z"), None, None);
+        assert_eq!(end.to_string(), "2100-02-28T12:00:00");
     }
 
     #[test]

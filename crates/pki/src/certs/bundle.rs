@@ -85,14 +85,14 @@ fn open(file: &Pkcs12) -> Result<ParsedPkcs12_2, ErrorStack> {
 mod tests {
     use super::*;
     use crate::certs::{Authority, KeyKind, generate_key};
-    use chrono::DateTime;
+    use jiff::Timestamp;
 
     fn bundle() -> Bundle {
         let key = generate_key(KeyKind::P256).unwrap();
-        let authority = Authority::new(key.clone(), DateTime::UNIX_EPOCH).unwrap();
+        let authority = Authority::new(key.clone(), Timestamp::UNIX_EPOCH).unwrap();
         Bundle {
             certificate: authority
-                .certify_server(&key, DateTime::UNIX_EPOCH)
+                .certify_server(&key, Timestamp::UNIX_EPOCH)
                 .unwrap(),
             chain: vec![authority.certificate().to_owned()],
             nickname: None,

@@ -1,10 +1,11 @@
+use super::dates::{from_asn1, utc};
 use super::error::CertError;
 use super::key::{MlDsa, kind_of};
 use super::names::Side;
 use super::saved_file;
-use chrono::{DateTime, Utc};
+use jiff::Timestamp;
+use jiff::civil::DateTime;
 use libqdevice::base::Fingerprint;
-use openssl::asn1::{Asn1Time, Asn1TimeRef};
 use openssl::error::ErrorStack;
 use openssl::nid::Nid;
 use openssl::pkey::{Id, PKey, Public};
@@ -189,10 +190,10 @@ pub struct Description {
     pub issuer: String,
     /// Serial number in lower-case hexadecimal.
     pub serial: String,
-    /// Start of the validity.
-    pub begin: DateTime<Utc>,
-    /// End of the validity.
-    pub end: DateTime<Utc>,
+    /// Start of the validity, in UTC.
+    pub begin: DateTime,
+    /// End of the validity, in UTC.
+    pub end: DateTime,
     /// Key type, such as `RSA`, `P-256` or `ML-DSA-65`.
     pub key_type: String,
     /// Key size in bits, or 0 if OpenSSL cannot read the key.
@@ -224,8 +225,8 @@ impl Description {
                 subject: shown_name(certificate.subject_name()),
                 issuer: shown_name(certificate.issuer_name()),
                 serial: serial.to_lowercase(),
-                begin: moment(certificate.not_before())?,
-                end: moment(certificate.not_after())?,
+                begin: from_asn1(certificate.not_before())?,
+                end: from_asn1(certificate.not_after())?,
                 key_type: key_name(certificate),
                 key_bits: certificate.public_key().map_or(0, |key| key.bits()),
             })
@@ -233,16 +234,23 @@ impl Description {
         read().map_err(CertError::openssl("reading a certificate"))
     }
 
+    /// Returns the number of whole days from `now` to the end, which is negative after the end.
+    #[must_use]
+    pub fn days_left(&self, now: Timestamp) -> i64 {
+        self.end.duration_since(utc(now)).as_hours() / 24
+    }
+
     /// Returns the validity at `now`.
     #[must_use]
-    pub fn phase(&self, now: DateTime<Utc>) -> Phase {
-        let left = self.end - now;
+    pub fn phase(&self, now: Timestamp) -> Phase {
+        let left = self.days_left(now);
+        let now = utc(now);
         if now < self.begin {
             Phase::Early
         } else if now > self.end {
             Phase::Ended
-        } else if left.num_days() < Self::NOTICE {
-            Phase::Ending(left.num_days())
+        } else if left < Self::NOTICE {
+            Phase::Ending(left)
         } else {
             Phase::Good
         }
@@ -260,12 +268,6 @@ pub fn shown_name(name: &X509NameRef) -> String {
         parts.push(format!("{kind}={}", text.escape_debug()));
     }
     parts.join(",")
-}
-
-fn moment(time: &Asn1TimeRef) -> Result<DateTime<Utc>, ErrorStack> {
-    let since = Asn1Time::from_str_x509("19700101000000Z")?.diff(time)?;
-    let seconds = i64::from(since.days) * 24 * 60 * 60 + i64::from(since.secs);
-    Ok(DateTime::from_timestamp(seconds, 0).unwrap_or(DateTime::<Utc>::MAX_UTC))
 }
 
 /// Returns the reason why a peer would reject the certificate. `None` if the peer would accept it.
@@ -312,7 +314,7 @@ pub fn usage_fault(certificate: &X509Ref, side: Side) -> Result<Option<&'static 
 mod tests {
     use super::*;
     use crate::certs::{Authority, KeyKind, generate_key};
-    use openssl::asn1::Asn1Type;
+    use openssl::asn1::{Asn1Time, Asn1Type};
     use openssl::hash::MessageDigest;
     use openssl::x509::X509Name;
     use openssl::x509::extension::{ExtendedKeyUsage, SubjectAlternativeName};
@@ -320,7 +322,7 @@ mod tests {
     #[test]
     fn parses_der_and_pem() {
         let key = generate_key(KeyKind::P256).unwrap();
-        let authority = Authority::new(key, DateTime::UNIX_EPOCH).unwrap();
+        let authority = Authority::new(key, Timestamp::UNIX_EPOCH).unwrap();
         let der = authority.certificate().to_der().unwrap();
         let pem = authority.certificate().to_pem().unwrap();
         let both = text_and_pem(authority.certificate()).unwrap();
@@ -333,7 +335,7 @@ mod tests {
     #[test]
     fn key_number_is_hash_of_public_key() {
         for kind in [KeyKind::Rsa(2048), KeyKind::P256] {
-            let certificate = Authority::new(generate_key(kind).unwrap(), DateTime::UNIX_EPOCH)
+            let certificate = Authority::new(generate_key(kind).unwrap(), Timestamp::UNIX_EPOCH)
                 .unwrap()
                 .certificate()
                 .to_owned();
@@ -348,11 +350,11 @@ mod tests {
     fn issuer_is_verified_by_signature() {
         let authority = || {
             let key = generate_key(KeyKind::P256).unwrap();
-            Authority::new(key, DateTime::UNIX_EPOCH).unwrap()
+            Authority::new(key, Timestamp::UNIX_EPOCH).unwrap()
         };
         let (ours, other) = (authority(), authority());
         let key = generate_key(KeyKind::P256).unwrap();
-        let server = ours.certify_server(&key, DateTime::UNIX_EPOCH).unwrap();
+        let server = ours.certify_server(&key, Timestamp::UNIX_EPOCH).unwrap();
         assert!(issued_by(&server, ours.certificate()));
         assert!(!issued_by(&server, other.certificate()));
         assert!(!issued_by(&server, &server));
@@ -415,9 +417,9 @@ mod tests {
     #[test]
     fn authority_is_no_other_certificate() {
         let key = generate_key(KeyKind::P256).unwrap();
-        let authority = Authority::new(key.clone(), DateTime::UNIX_EPOCH).unwrap();
+        let authority = Authority::new(key.clone(), Timestamp::UNIX_EPOCH).unwrap();
         let server = authority
-            .certify_server(&key, DateTime::UNIX_EPOCH)
+            .certify_server(&key, Timestamp::UNIX_EPOCH)
             .unwrap()
             .to_pem()
             .unwrap();
@@ -446,15 +448,32 @@ mod tests {
             (&*description.key_type, description.key_bits),
             ("P-256", 256)
         );
-        assert_eq!(description.begin.to_rfc3339(), "2026-11-22T12:00:00+00:00");
-        assert_eq!(description.end.to_rfc3339(), "2126-11-23T12:00:00+00:00");
+        assert_eq!(description.begin.to_string(), "2026-11-22T12:00:00");
+        assert_eq!(description.end.to_string(), "2126-11-23T12:00:00");
         assert_eq!(description.serial.len(), 16);
+    }
+
+    #[test]
+    fn describes_certificate_from_1950_to_end_of_9999() {
+        let key = generate_key(KeyKind::P256).unwrap();
+        let time = |text| Asn1Time::from_str_x509(text).unwrap();
+        let mut builder = X509::builder().unwrap();
+        builder.set_pubkey(&key).unwrap();
+        builder.set_not_before(&time("19500101000001Z")).unwrap();
+        builder.set_not_after(&time("99991231235959Z")).unwrap();
+        builder.sign(&key, MessageDigest::sha256()).unwrap();
+        let description = Description::of(&builder.build()).unwrap();
+        assert_eq!(description.begin.to_string(), "1950-01-01T00:00:01");
+        assert_eq!(description.end.to_string(), "9999-12-31T23:59:59");
+        assert_eq!(description.days_left(Timestamp::UNIX_EPOCH), 2_932_896);
+        assert_eq!(description.phase(Timestamp::UNIX_EPOCH), Phase::Good);
+        assert_eq!(description.phase(Timestamp::MAX), Phase::Ending(1));
     }
 
     #[test]
     fn warns_30_days_before_expiry() {
         let key = generate_key(KeyKind::P256).unwrap();
-        let authority = Authority::new(key, DateTime::UNIX_EPOCH).unwrap();
+        let authority = Authority::new(key, Timestamp::UNIX_EPOCH).unwrap();
         let description = Description::of(authority.certificate()).unwrap();
         let phase = |text: &str| description.phase(text.parse().unwrap());
         assert_eq!(phase("1969-12-30T00:00:00Z"), Phase::Early);
@@ -467,11 +486,11 @@ mod tests {
     fn checks_authority_but_not_dates() {
         let authority = || {
             let key = generate_key(KeyKind::P256).unwrap();
-            Authority::new(key, DateTime::UNIX_EPOCH).unwrap()
+            Authority::new(key, Timestamp::UNIX_EPOCH).unwrap()
         };
         let (ours, other) = (authority(), authority());
         let key = generate_key(KeyKind::P256).unwrap();
-        let server = ours.certify_server(&key, DateTime::UNIX_EPOCH).unwrap();
+        let server = ours.certify_server(&key, Timestamp::UNIX_EPOCH).unwrap();
         let fault = |authority: &Authority, side| {
             let authorities = [authority.certificate().to_owned()];
             chain_fault(&server, &authorities, side).unwrap()
@@ -485,7 +504,7 @@ mod tests {
     #[test]
     fn certificate_may_be_limited_to_its_side() {
         let key = generate_key(KeyKind::P256).unwrap();
-        let authority = Authority::new(key, DateTime::UNIX_EPOCH).unwrap();
+        let authority = Authority::new(key, Timestamp::UNIX_EPOCH).unwrap();
         let mut builder = X509::builder().unwrap();
         let mut name = X509Name::builder().unwrap();
         name.append_entry_by_text("CN", "demo").unwrap();

@@ -104,14 +104,17 @@ mod tests {
     use crate::certs::{
         Authority, CertifiedName, Key, KeyKind, Request, certified_names, fingerprint, generate_key,
     };
-    use chrono::Utc;
+    use jiff::Timestamp;
     use openssl::x509::X509;
 
     fn certificate(name: &str, key: &Key) -> X509 {
-        let authority = Authority::new(generate_key(KeyKind::P256).unwrap(), Utc::now()).unwrap();
+        let authority =
+            Authority::new(generate_key(KeyKind::P256).unwrap(), Timestamp::now()).unwrap();
         let name = CertifiedName::parse(name.as_bytes()).unwrap();
         let request = Request::new(&name, key).unwrap();
-        authority.certify_cluster(&request, Utc::now()).unwrap()
+        authority
+            .certify_cluster(&request, Timestamp::now())
+            .unwrap()
     }
 
     #[test]

@@ -1,10 +1,11 @@
 use super::anchors::{AnchorSource, Anchors};
+use super::dates::{to_asn1, utc};
 use super::error::CertError;
 use super::key::Key;
 use super::names::{AUTHORITY_NICKNAME, Side};
 use super::nss::{Access, Database, Stored, Trust};
-use chrono::{DateTime, Utc};
-use openssl::asn1::{Asn1Time, Asn1TimeRef};
+use jiff::Timestamp;
+use openssl::asn1::Asn1TimeRef;
 use openssl::x509::{X509, X509Ref};
 use std::cmp::Ordering;
 use std::collections::BTreeSet;
@@ -35,12 +36,7 @@ pub struct Credential {
 impl Identity {
     /// Reads the identity of a daemon from the database in `dir`. `side` says whether the daemon is
     /// the server or runs on a node.
-    pub fn load(
-        dir: &Path,
-        nickname: &str,
-        side: Side,
-        now: DateTime<Utc>,
-    ) -> Result<Self, CertError> {
+    pub fn load(dir: &Path, nickname: &str, side: Side, now: Timestamp) -> Result<Self, CertError> {
         let database = Database::open(dir, Access::Read)?;
         let peers = match side {
             Side::Server => Side::Node,
@@ -79,7 +75,7 @@ fn credential(
     database: &Database,
     stored: &[(Stored, Trust)],
     nickname: &str,
-    now: DateTime<Utc>,
+    now: Timestamp,
 ) -> Result<Credential, CertError> {
     let mut certificates: Vec<X509> = stored
         .iter()
@@ -93,8 +89,7 @@ fn credential(
         };
         certificates = only_credential(database, stored)?.ok_or_else(missing)?;
     }
-    let now = Asn1Time::from_str_x509(&now.format("%Y%m%d%H%M%SZ").to_string())
-        .map_err(CertError::openssl("reading the time"))?;
+    let now = to_asn1(utc(now)).map_err(CertError::openssl("reading the time"))?;
     certificates.sort_by(|a, b| compare(a, b, &now));
     for certificate in certificates {
         match database.private_key_of(&certificate) {
@@ -159,23 +154,22 @@ mod tests {
     use super::*;
     use crate::certs::scratch::Scratch;
     use crate::certs::{
-        Authority, CLUSTER_NICKNAME, CertifiedName, KeyKind, Request, generate_key,
+        Authority, CLUSTER_NICKNAME, CertifiedName, Days, KeyKind, Request, generate_key,
     };
-    use chrono::Days;
 
-    fn now() -> DateTime<Utc> {
+    fn now() -> Timestamp {
         "2026-11-23T12:00:00Z".parse().unwrap()
     }
 
     fn authority() -> Authority {
-        let long_ago = now().checked_sub_days(Days::new(40_000)).unwrap();
+        let long_ago = now() - Days::new(40_000).duration();
         let key = generate_key(KeyKind::P256).unwrap();
         // The CA must be older than the expired certificates that it issues.
         Authority::new(key, long_ago).unwrap()
     }
 
     /// Creates a key and issues a certificate for it at the time `at`.
-    fn enrolled(authority: &Authority, at: DateTime<Utc>) -> Credential {
+    fn enrolled(authority: &Authority, at: Timestamp) -> Credential {
         let key = generate_key(KeyKind::P256).unwrap();
         let name = CertifiedName::parse(b"c").unwrap();
         let request = Request::new(&name, &key).unwrap();
@@ -194,7 +188,7 @@ mod tests {
         };
         let key = generate_key(KeyKind::P256).unwrap();
         let authority = Authority::new(key, now()).unwrap();
-        let day = |days| now().checked_add_days(Days::new(days)).unwrap();
+        let day = |days| now() + Days::new(days).duration();
         let database = Database::open(&dir, Access::Write).unwrap();
         database
             .import_certificate(authority.certificate(), AUTHORITY_NICKNAME)

@@ -332,10 +332,10 @@ const EXPORTER: &str = "EXPORTER-corosync-qnetd-join";
 mod tests {
     use super::*;
     use crate::certs::{Authority, KeyKind, generate_key};
-    use chrono::DateTime;
+    use jiff::Timestamp;
 
     fn authority() -> Authority {
-        Authority::new(generate_key(KeyKind::P256).unwrap(), DateTime::UNIX_EPOCH).unwrap()
+        Authority::new(generate_key(KeyKind::P256).unwrap(), Timestamp::UNIX_EPOCH).unwrap()
     }
 
     #[test]

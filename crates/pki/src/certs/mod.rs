@@ -13,6 +13,7 @@ mod anchors;
 mod authority;
 mod bundle;
 mod certificate;
+pub(crate) mod dates;
 mod deny_list;
 mod error;
 mod filter;
@@ -43,6 +44,7 @@ pub use certificate::{
     key_number, parse_authority, parse_certificate, public_key, shown_name, text_and_pem,
     usage_fault,
 };
+pub use dates::{Days, utc, utc_from_seconds};
 pub use deny_list::{DenyList, read_deny_list};
 pub use error::{CertError, DenyFault};
 pub use filter::{Filter, fingerprints_in};

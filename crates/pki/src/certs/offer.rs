@@ -10,7 +10,7 @@ use super::identity::{Credential, Identity};
 use super::key::{MlDsa, kind_of, ml_dsa_set};
 use super::names::Side;
 use super::nss::{Access, Database, Stored};
-use chrono::Utc;
+use jiff::Timestamp;
 use openssl::pkey::Id;
 use std::path::Path;
 
@@ -42,7 +42,7 @@ impl Offer {
             hidden: Vec::new(),
         };
         for nickname in nicknames {
-            let identity = Identity::load(dir, nickname, Side::Server, Utc::now())?;
+            let identity = Identity::load(dir, nickname, Side::Server, Timestamp::now())?;
             if nicknames.len() > 1 {
                 // `Identity` would take the only certificate in place of a misspelt one.
                 Database::open(dir, Access::Read)?.named(nickname)?;

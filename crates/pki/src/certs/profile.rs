@@ -1,4 +1,4 @@
-use chrono::{Days, Months};
+use super::dates::Days;
 
 /// Purpose of a certificate. It determines the extensions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -16,7 +16,7 @@ impl Profile {
     ///
     /// Certificates are not renewed automatically, and an expired one costs the cluster its vote.
     /// [`super::Authority::valid_for`] sets a shorter lifetime.
-    pub const LIFETIME: Months = Months::new(1200);
+    pub const LIFETIME_YEARS: i16 = 100;
 
     /// Time between the start of a new certificate's validity and its creation. Nodes whose clock
     /// is slow can then accept the certificate.

@@ -72,13 +72,13 @@ pub(super) fn unreadable(bytes: &[u8], wanted: &'static str) -> CertError {
 #[cfg(test)]
 mod tests {
     use crate::certs::{Authority, KeyKind, generate_key, parse_certificate};
-    use chrono::DateTime;
+    use jiff::Timestamp;
     use openssl::base64::encode_block;
 
     #[test]
     fn reads_certificate_in_every_form() {
         let key = generate_key(KeyKind::P256).unwrap();
-        let authority = Authority::new(key, DateTime::UNIX_EPOCH).unwrap();
+        let authority = Authority::new(key, Timestamp::UNIX_EPOCH).unwrap();
         let der = authority.certificate().to_der().unwrap();
         let pem = String::from_utf8(authority.certificate().to_pem().unwrap()).unwrap();
         let units = format!("\u{feff}{pem}").encode_utf16().collect::<Vec<_>>();

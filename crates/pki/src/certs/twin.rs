@@ -121,7 +121,7 @@ fn element(tag: u8, content: &[u8]) -> Vec<u8> {
 mod tests {
     use super::*;
     use crate::certs::{Authority, KeyKind, fingerprint, generate_key, parse_certificate};
-    use chrono::DateTime;
+    use jiff::Timestamp;
     use openssl::ec::EcKey;
     use openssl::pkey::PKey;
 
@@ -131,9 +131,9 @@ mod tests {
         for curve in curves.repeat(20) {
             let curve = EcGroup::from_curve_name(curve).unwrap();
             let key = || PKey::from_ec_key(EcKey::generate(&curve).unwrap()).unwrap();
-            let authority = Authority::new(key(), DateTime::UNIX_EPOCH).unwrap();
+            let authority = Authority::new(key(), Timestamp::UNIX_EPOCH).unwrap();
             let one = authority
-                .certify_server(&key(), DateTime::UNIX_EPOCH)
+                .certify_server(&key(), Timestamp::UNIX_EPOCH)
                 .unwrap();
             let der = twin(&one, &one.to_der().unwrap(), &order_of(&curve).unwrap()).unwrap();
             let other = parse_certificate(&der).unwrap();
@@ -150,7 +150,7 @@ mod tests {
     #[test]
     fn rsa_signature_has_one_form() {
         let key = generate_key(KeyKind::Rsa(2048)).unwrap();
-        let authority = Authority::new(key, DateTime::UNIX_EPOCH).unwrap();
+        let authority = Authority::new(key, Timestamp::UNIX_EPOCH).unwrap();
         let own = authority.certificate();
         assert_eq!(twin_fingerprint(own).unwrap(), None);
         assert_eq!(twin_fingerprint_below(own, own).unwrap(), None);

@@ -5,7 +5,7 @@ use crate::certs::{
     Anchors, Authority, CertifiedName, Credential, DenyList, KeyKind, Request, SERVER_NAME,
     fingerprint, generate_key,
 };
-use chrono::{DateTime, Utc};
+use jiff::{SignedDuration, Timestamp};
 use libqdevice::wire::{Echo, Message};
 use openssl::error::ErrorStack;
 use openssl::ssl::{SslContext, SslMethod, SslVersion};
@@ -22,7 +22,7 @@ const PAST: &str = "1920-01-01T00:00:00Z";
 const PRESENT: &str = "2026-01-01T00:00:00Z";
 const FUTURE: &str = "2060-01-01T00:00:00Z";
 
-fn moment(text: &str) -> DateTime<Utc> {
+fn moment(text: &str) -> Timestamp {
     text.parse().unwrap()
 }
 
@@ -281,10 +281,10 @@ async fn accepts_server_certificate_from_the_future() {
 #[tokio::test]
 async fn tolerates_clock_one_day_behind() {
     let authority = authority();
-    let soon = Utc::now() + chrono::TimeDelta::hours(40);
-    let later = Utc::now() + chrono::TimeDelta::hours(60);
+    let soon = Timestamp::now() + SignedDuration::from_hours(40);
+    let later = Timestamp::now() + SignedDuration::from_hours(60);
     // Certificates are valid from one day before they are issued.
-    let at = |moment: DateTime<Utc>| cluster(&authority, "demo", &moment.to_rfc3339());
+    let at = |moment: Timestamp| cluster(&authority, "demo", &moment.to_string());
     let acceptor = acceptor(&authority, &server(&authority, PRESENT));
     let (accepted, _) = handshake(&acceptor, &connector(&authority, Some(&at(soon)))).await;
     assert!(accepted.is_ok());

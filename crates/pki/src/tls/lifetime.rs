@@ -133,7 +133,7 @@ mod tests {
     #[test]
     fn proposes_certs_renew() {
         let key = generate_key(KeyKind::P256).unwrap();
-        let authority = Authority::new(key, chrono::DateTime::UNIX_EPOCH).unwrap();
+        let authority = Authority::new(key, jiff::Timestamp::UNIX_EPOCH).unwrap();
         for side in [Side::Server, Side::Node] {
             let remedy = |role| Lifetime::of(authority.certificate(), role, side).remedy();
             assert_eq!(
@@ -151,7 +151,7 @@ mod tests {
     #[test]
     fn warns_30_days_before_expiry() {
         let key = generate_key(KeyKind::P256).unwrap();
-        let authority = Authority::new(key, chrono::DateTime::UNIX_EPOCH).unwrap();
+        let authority = Authority::new(key, jiff::Timestamp::UNIX_EPOCH).unwrap();
         let lifetime = Lifetime::of(authority.certificate(), Role::Authority, Side::Node);
         let remark = |text: &str| {
             let now = Asn1Time::from_str_x509(text).unwrap();

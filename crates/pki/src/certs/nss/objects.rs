@@ -325,7 +325,7 @@ mod tests {
     use super::*;
     use crate::certs::scratch::Scratch;
     use crate::certs::{Access, Authority, CertifiedName, KeyKind, Request, generate_key};
-    use chrono::DateTime;
+    use jiff::Timestamp;
     use openssl::asn1::{Asn1Integer, Asn1Time};
     use openssl::bn::BigNum;
     use openssl::hash::MessageDigest;
@@ -348,12 +348,12 @@ mod tests {
             return;
         };
         let key = generate_key(KeyKind::P256).unwrap();
-        let authority = Authority::new(key.clone(), DateTime::UNIX_EPOCH).unwrap();
+        let authority = Authority::new(key.clone(), Timestamp::UNIX_EPOCH).unwrap();
         let certify = |name: &[u8]| {
             let name = CertifiedName::parse(name).unwrap();
             let request = Request::new(&name, &key).unwrap();
             authority
-                .certify_cluster(&request, DateTime::UNIX_EPOCH)
+                .certify_cluster(&request, Timestamp::UNIX_EPOCH)
                 .unwrap()
         };
         let database = Database::open(&dir, Access::Write).unwrap();

@@ -145,7 +145,7 @@ mod tests {
     fn authority() -> Authority {
         Authority::new(
             generate_key(KeyKind::P256).unwrap(),
-            chrono::DateTime::UNIX_EPOCH,
+            jiff::Timestamp::UNIX_EPOCH,
         )
         .unwrap()
     }

@@ -5,12 +5,12 @@ mod standings;
 
 use super::handshakes::handshake;
 use super::{Acceptor, ClientCertificate, Connector};
+use crate::certs::dates::{to_asn1, utc};
 use crate::certs::{
     AUTHORITY_NICKNAME, AnchorSource, Anchors, Credential, DenyList, Key, KeyKind, SERVER_NAME,
     Side, Stored, Trust, fingerprint, generate_key,
 };
-use chrono::{TimeDelta, Utc};
-use openssl::asn1::Asn1Time;
+use jiff::{SignedDuration, Timestamp};
 use openssl::bn::{BigNum, BigNumContext};
 use openssl::ec::{EcGroup, EcKey};
 use openssl::ecdsa::EcdsaSig;
@@ -85,8 +85,8 @@ impl Draft {
         let name = name.build();
         let serial = BigNum::from_slice(&crate::certs::random::<8>().unwrap()).unwrap();
         let time = |seconds| {
-            let moment = Utc::now() + TimeDelta::seconds(seconds);
-            Asn1Time::from_str_x509(&moment.format("%Y%m%d%H%M%SZ").to_string()).unwrap()
+            let moment = Timestamp::now() + SignedDuration::from_secs(seconds);
+            to_asn1(utc(moment)).unwrap()
         };
         let mut builder = X509::builder().unwrap();
         builder.set_version(2).unwrap();

@@ -3,7 +3,7 @@
 use super::*;
 use crate::certs::{Crls, Standing};
 use crate::tls::peer_check::is_misdated;
-use openssl::asn1::{Asn1Object, Asn1OctetString};
+use openssl::asn1::{Asn1Object, Asn1OctetString, Asn1Time};
 use openssl::x509::{X509CrlBuilder, X509Extension, X509Ref, X509RevokedBuilder};
 
 #[test]
