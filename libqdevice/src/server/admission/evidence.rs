@@ -95,20 +95,24 @@ impl Situation<'_> {
         displaced
     }
 
-    /// Whether another machine holds an unexpired grant under the candidate's node id.
+    /// Returns the ids whose grants no later client may end: those of the `displaced` clients, and
+    /// that of the candidate if another machine holds it.
     ///
-    /// A peer in the ring of that grant is the same node, although it has new addresses.
-    pub(in crate::server) fn has_foreign_grant(
+    /// A peer in the ring of its grant is the same node, although it has new addresses.
+    pub(in crate::server) fn foreign_grants(
         self,
         candidate: &Candidate<'_>,
         standing: Standing,
-    ) -> bool {
-        let machine = machine(self.known(candidate.node), candidate);
-        matches!(machine, Machine::Other | Machine::OtherOfC)
-            && self.grants(candidate.heartbeat).any(|(node, grant)| {
-                let is_own = standing == Standing::Peer && grant.ring == candidate.ring;
-                node.id == candidate.node && !is_own
-            })
+        displaced: &[(NodeId, Refusal)],
+    ) -> Vec<NodeId> {
+        let grants = self.grants(candidate.heartbeat).filter(|(node, grant)| {
+            if node.id != candidate.node {
+                return displaced.iter().any(|(id, _)| *id == node.id);
+            }
+            let has_moved = standing == Standing::Peer && grant.ring == candidate.ring;
+            machine(Some(node), candidate) != Machine::Same && !has_moved
+        });
+        grants.map(|(node, _)| node.id).collect()
     }
 
     fn rival(

@@ -1,7 +1,7 @@
 //! The way of INIT through the parts: the admission of a client to its cluster.
 
 use super::Parts;
-use crate::base::{ClusterName, NodeId, TlsSupport};
+use crate::base::{ClusterName, TlsSupport};
 use crate::server::admission::{Situation, decide};
 use crate::server::cluster::{Candidate, Cluster, lists_option, lists_relay, server_id_for};
 use crate::server::clusters::ClusterId;
@@ -115,9 +115,13 @@ impl Parts {
                 return Err(refusal);
             }
         };
-        let has_foreign_grant = situation.has_foreign_grant(candidate, standing);
-        for (node, reason) in situation.displaced_by(candidate, standing) {
-            self.displace(name, node, reason, turn);
+        let displaced = situation.displaced_by(candidate, standing);
+        let foreign_grants = situation.foreign_grants(candidate, standing, &displaced);
+        for (node, reason) in displaced {
+            self.registry.on_displaced(name, node);
+            if let Some(peer) = self.clusters.named(name).and_then(|it| it.peer_of(node)) {
+                self.disconnect(peer, Cause::Excluded(reason), turn);
+            }
         }
         self.close_disconnected(turn);
 
@@ -125,8 +129,8 @@ impl Parts {
             .clusters
             .admit(name, candidate, &mut self.guards, turn)?;
         self.clusters.change(id, |cluster| {
-            if has_foreign_grant {
-                cluster.disown_grant(candidate.node);
+            for node in foreign_grants {
+                cluster.disown_grant(node);
             }
             let change = self.registry.on_admitted(cluster, candidate, turn.config);
             if let Some((client, addresses)) = cluster.client(candidate.node).zip(change) {
@@ -134,20 +138,6 @@ impl Parts {
             }
         });
         Ok(id)
-    }
-
-    /// Disconnects a client that is not a node of the real cluster. Its grant can only expire.
-    fn displace(&mut self, name: &ClusterName, node: NodeId, reason: Refusal, turn: &mut Turn<'_>) {
-        self.registry.on_displaced(name, node);
-        let peer = self.clusters.id_of(name).and_then(|id| {
-            self.clusters.change(id, |cluster| {
-                cluster.disown_grant(node);
-                cluster.peer_of(node)
-            })?
-        });
-        if let Some(peer) = peer {
-            self.disconnect(peer, Cause::Excluded(reason), turn);
-        }
     }
 
     /// Records a client for the reports if its refusal suggests that a copy of the cluster exists.

@@ -12,7 +12,7 @@ impl World {
     /// Records an event before our server handles it.
     pub(crate) fn observe_client(&mut self, server: usize, event: &Event) {
         let owners = &mut self.arbiters[server].owners;
-        owners.asking = None;
+        (owners.asking, owners.has_displaced_verified) = (None, false);
         match event {
             Event::Accepted { peer, address } => {
                 let client = Client {
@@ -123,6 +123,9 @@ impl World {
                     {
                         stored.set(false, self.now);
                     }
+                    let displaced_client = displaced.and_then(|peer| owners.clients.get(&peer));
+                    owners.has_displaced_verified |=
+                        displaced_client.is_some_and(|it| it.is_verified);
                     if let Some(peer) = displaced.or(owners.asking) {
                         checked = checked.and(self.check_exclusion(server, peer, refusal.code()));
                     }
@@ -192,7 +195,7 @@ impl World {
                 || (one.may_keep_vote() || one.has_reported_keeping) && owners.has_vote(one, since);
             !one.is_verified && one.ring != client.ring && one.members.contains(&node) && !is_exempt
         };
-        if client.is_verified && owners.admitted().any(stays) {
+        if client.is_verified && !owners.has_displaced_verified && owners.admitted().any(stays) {
             let how = "a verified node does not displace a namesake".to_owned();
             return broken(Rule::Namesake, how);
         }

@@ -29,6 +29,8 @@ pub(crate) struct Owners {
     pub(super) has_new_report: bool,
     /// First time that a client had to wait since a real node has left.
     pub(super) challenged_at: Option<u64>,
+    /// Whether the last event has displaced a verified client.
+    pub(super) has_displaced_verified: bool,
     pub(super) started_at: u64,
     pub(super) has_crashed: bool,
     /// Whether the server certainly has a record of the cluster.
