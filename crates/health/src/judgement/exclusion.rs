@@ -49,9 +49,9 @@ impl ExclusionAdvice for Exclusion {
                 ))
                 .or(rename),
             Rule::OtherAddresses => by_hand(
-                "if this node is new or has changed its address or its tls setting, check the \
-                 network between the nodes, and wait. The arbiter admits it beside a node that it \
-                 knows, or about 20 s after those nodes have lost the vote",
+                "if the address of this node has changed, check the network between the nodes, \
+                 and wait. The arbiter admits it beside a node that it knows, or about 20 s after \
+                 those nodes have lost the vote",
             )
             .or(rename),
         }

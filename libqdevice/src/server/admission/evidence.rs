@@ -45,8 +45,7 @@ impl Situation<'_> {
             .any(|(node, _)| has_precedence(node));
         let longest_vote = vote_times::running_c(candidate.heartbeat);
         let holder = self.cluster.and_then(|it| it.session(candidate.node));
-        let may_have_unknown_grant = last.is_some()
-            && holder.is_none()
+        let may_have_unknown_grant = holder.is_none()
             && self
                 .unknown_votes
                 .is_some_and(|at| self.now < at.after(longest_vote));

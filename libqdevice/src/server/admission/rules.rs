@@ -92,11 +92,10 @@ pub(in crate::server) const fn decide(evidence: Evidence) -> Result<Standing, Re
         E { certificate: Missing | Lost, is_beside_verified: true, .. }
             => Err(Refusal::CertificateInUse),
 
-        // All nodes have given up TLS at once.
-        E { machine: Same, can_prove: true, .. }
         // A new node cannot take the place of a known one.
-        | E { machine: Unknown, certificate: Shown, .. }
-        | E { machine: Unknown, can_prove: false, .. }
+        E { machine: Unknown, .. }
+        // All nodes have given up TLS at once.
+        | E { machine: Same, can_prove: true, .. }
         | E { machine: Same | OtherOfC, program: CWithLms, .. }
             => Ok(Standing::Unopposed),
 

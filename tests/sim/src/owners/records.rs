@@ -266,7 +266,7 @@ impl Owners {
         if !namesake.is_verified && self.has_verified_node() {
             Some("a verified node is connected")
         } else if may_have_kept_vote
-            || last.is_none() && (namesake.is_c() || namesake.is_verified)
+            || last.is_none()
             || self.remembers(namesake) && !namesake.is_c()
         {
             None
@@ -274,9 +274,7 @@ impl Owners {
             && self.challenged_at.is_none_or(|at| now < at + head_start)
         {
             Some("the real nodes have had no time to return")
-        } else if last.is_some()
-            && holders.any(|(id, _)| self.last_of(id).is_some_and(has_precedence))
-        {
+        } else if holders.any(|(id, _)| self.last_of(id).is_some_and(has_precedence)) {
             Some("a real node has the vote")
         } else {
             None

@@ -46,9 +46,7 @@ pub(super) fn advice() -> [Claim; 4] {
         good("if that is this cluster", |it| {
             lacks_certificate(it, |_| true)
         }),
-        good("if this node is new or has changed", |it| {
-            it.machine().has_changed
-        }),
+        good("if the address of", |it| it.machine().has_changed),
     ]
 }
 
