@@ -85,7 +85,7 @@ impl HostFiles {
             return Ok(());
         }
         let dir = match open_trusted(path) {
-            // An empty directory has no hooks to lose, whoever owns it.
+            // An empty directory has no hooks to lose, so its owner does not matter.
             Err(_) if fs::read_dir(path)?.next().is_none() => return Ok(()),
             opened => opened?,
         };

@@ -405,7 +405,7 @@ mod tests {
     }
 
     #[test]
-    fn lifetime_from_leap_day_ends_on_last_day_of_february() {
+    fn lifetime_from_leap_day_ends_in_february() {
         let (_, end) = lifetime(moment("2000-02-29T12:00:00Z"), None, None);
         assert_eq!(end.to_string(), "2100-02-28T12:00:00");
     }

@@ -454,7 +454,7 @@ mod tests {
     }
 
     #[test]
-    fn describes_certificate_from_1950_to_end_of_9999() {
+    fn describes_dates_from_1950_to_9999() {
         let key = generate_key(KeyKind::P256).unwrap();
         let time = |text| Asn1Time::from_str_x509(text).unwrap();
         let mut builder = X509::builder().unwrap();

@@ -41,7 +41,7 @@ impl Candidate<'_> {
 
     pub(in crate::server) fn addresses(&self) -> NodeAddresses {
         let host = self.address.rsplit_once(':').map(|(host, _)| host.parse());
-        // Addresses that cannot be told apart admit the client, as the C server does.
+        // All unreadable addresses count as equal, so they keep no client out.
         let host: IpAddr = host.and_then(Result::ok).unwrap_or([0; 4].into());
         NodeAddresses {
             host: host.to_canonical(),

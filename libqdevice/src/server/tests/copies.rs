@@ -1,4 +1,4 @@
-//! What the server reports about copies of a cluster, and about nodes with new addresses.
+//! Reports about copies of a cluster, and about nodes with new addresses.
 
 use super::clients::Outcome::Refused;
 use super::clients::*;

@@ -1,4 +1,4 @@
-//! What a server must know about its clients, and why it must refuse a namesake.
+//! Records of the clients of a server, and the reasons for which it must refuse a namesake.
 
 use crate::arbiter::STORE_DELAY;
 use crate::machine_grants::{Machine, MachineGrants};
