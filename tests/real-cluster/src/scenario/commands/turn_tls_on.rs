@@ -6,7 +6,7 @@ use crate::conf::{CLUSTER, Conf, Device};
 use crate::interrupt;
 use crate::scenario::steps::administrator::{enrol_two_nodes, run_tool};
 use crate::scenario::steps::commands::{
-    STOP, conf_of, expect_no_change, expect_state, expect_warning, on_node, type_on,
+    STOP, conf_of, expect_no_change, expect_state, on_node, type_on,
 };
 use crate::scenario::steps::partitions::wait_for_survivor;
 use crate::scenario::steps::timing::time_inquorate;
@@ -50,7 +50,7 @@ fn without_certificates(stage: &Stage<'_>) -> Result<Outcome> {
         cluster.wait_for_all_votes()?;
 
         let before = conf_of(cluster, 1)?;
-        expect_warning(cluster, 1, &join, "Run this command on every node now")?;
+        on_node(cluster, 1, &format!("{join} --dry-run"))?;
         ensure!(conf_of(cluster, 1)? == before, "a dry run has changed n1");
         turn_on(cluster, &join, "voting")
     })
