@@ -17,7 +17,7 @@ pub(crate) struct Keys {
     pub(crate) acceptor: Acceptor,
     /// Certificates on the deny list, and those of connected clients that are revoked otherwise.
     pub(crate) revoked: BTreeSet<Fingerprint>,
-    /// Number derived from the key of the oldest CA, by which the nodes recognise this server.
+    /// Number derived from the key of a CA, by which the nodes recognise this server.
     /// All arbiters with the same database have the same one.
     pub(crate) identity: Option<u64>,
     /// Certificates in use, for the status.

@@ -157,6 +157,20 @@ fn identity_stays_when_cas_are_added() {
 }
 
 #[test]
+fn identity_stays_when_older_ca_is_added() {
+    let Some(host) = Host::with_scripts() else {
+        return;
+    };
+    host.run_ok(OURS.server, &["-i"]);
+    let before = offer(&host, &["QNetd Cert"]).identity();
+    // `-w` moves the start of the validity by this many months.
+    add_with_certutil(&host, "Old", "-g 2048 -w -24");
+    for nicknames in [["QNetd Cert", "Old Cert"], ["Old Cert", "QNetd Cert"]] {
+        assert_eq!(offer(&host, &nicknames).identity(), before, "{nicknames:?}");
+    }
+}
+
+#[test]
 fn adding_a_ca_keeps_existing_nodes() {
     let Some(server) = Arbiter::start() else {
         return;

@@ -8,7 +8,7 @@ use super::certificate::{issued_by, key_name, key_number, public_key};
 use super::error::CertError;
 use super::identity::{Credential, Identity};
 use super::key::{MlDsa, kind_of, ml_dsa_set};
-use super::names::Side;
+use super::names::{SERVER_NICKNAME, Side};
 use super::nss::{Access, Database, Stored};
 use jiff::Timestamp;
 use openssl::pkey::Id;
@@ -101,17 +101,16 @@ impl Offer {
             .unwrap_or(self.preferred())
     }
 
-    /// Returns the number by which nodes recognise the server. It is derived from the oldest CA of
-    /// the certificates, so it stays the same when one is added, in whatever position.
+    /// Returns the number by which nodes recognise the server. It is derived from the CA of the
+    /// certificate with the usual nickname, or else from the oldest CA of the certificates, so it
+    /// does not depend on their order.
     #[must_use]
     pub fn identity(&self) -> Option<u64> {
         let hidden = self.hidden.iter().map(|(one, _)| one);
-        let issuers = self
-            .offered
-            .iter()
-            .chain(hidden)
-            .filter_map(Offered::issuer);
-        key_number(&issuers.min_by(Stored::oldest_first)?.certificate).ok()
+        let all = self.offered.iter().chain(hidden);
+        let usual = all.clone().find(|one| one.nickname == SERVER_NICKNAME);
+        let oldest = || all.filter_map(Offered::issuer).min_by(Stored::oldest_first);
+        key_number(&usual.and_then(Offered::issuer).or_else(oldest)?.certificate).ok()
     }
 
     /// Returns a sentence for each configured certificate that no client gets.
