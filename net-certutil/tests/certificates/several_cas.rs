@@ -171,6 +171,32 @@ fn identity_stays_when_older_ca_is_added() {
 }
 
 #[test]
+fn warns_about_second_key_of_same_type() {
+    let Some(host) = Host::new() else {
+        return;
+    };
+    host.run_ok(OURS.server, &["-i"]);
+    for (nickname, key, rival) in [
+        ("A", &[][..], Some("QNetd Cert")),
+        ("B", &["-k", "ec", "-q", "nistp384"], None),
+        ("C", &["-g", "2048"], None),
+        ("D", &["-k", "rsa"], Some("C")),
+    ] {
+        let authority = format!("{nickname} CA");
+        let args = [&["-I", "-C", &authority, "-S", nickname], key].concat();
+        let result = host.run(OURS.server, &args);
+        let is_expected = match rival {
+            Some(old) => result.err.contains(&format!("type of key as \"{old}\"")),
+            None => result.err.is_empty(),
+        };
+        assert!(result.exit == Some(0) && is_expected, "{result:?}");
+    }
+    let warning = offer(&host, &["QNetd Cert", "A"]).unused().concat();
+    let advice = "If they trust only the CA of \"QNetd Cert\", remove \"A\"";
+    assert!(warning.contains(advice), "{warning}");
+}
+
+#[test]
 fn adding_a_ca_keeps_existing_nodes() {
     let Some(server) = Arbiter::start() else {
         return;

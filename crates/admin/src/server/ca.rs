@@ -3,15 +3,17 @@ use crate::server::site::ArbiterSite;
 use crate::shared::env::Env;
 use crate::shared::failure::{Deferred, Failure};
 use crate::shared::files::{Owner, apply_umask, lock, must_exist, read_as};
-use crate::shared::inventory::{REPLACED, must_not_be_revoked, of_cluster};
+use crate::shared::inventory::{REPLACED, is_of_server, must_not_be_revoked, of_cluster};
 use crate::shared::new_database::{NewDatabase, StagedFile};
 use jiff::Timestamp;
 use openssl::x509::{X509, X509Ref};
 use qdevice_pki::certs::{
     AUTHORITY_FILE, AUTHORITY_NICKNAME, Access, Authority, CertError, CertifiedName, Database,
     Days, FileOwner, KeyKind, LockedDir, Request, SERVER_NAME, SERVER_NICKNAME, Side, Staging,
-    authority_file, certificate_der, fingerprint, generate_key, parse_certificate, text_and_pem,
+    Stored, authority_file, certificate_der, fingerprint, generate_key, kind_of, parse_certificate,
+    text_and_pem,
 };
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 /// Options of `-i` and `-I`.
@@ -133,7 +135,31 @@ pub fn add(env: &mut Env<'_>, options: &InitOptions) -> Result<(), Failure> {
         Owner::of(&env.server_dir()),
     )?;
     print_exported(env, &dir, options);
+    let [_, new] = options.nicknames();
+    for old in rivals(&stored, options.key_kind.unwrap_or_default()) {
+        env.print_error(format_args!(
+            "Warning: \"{new}\" has the same type of key as \"{old}\". If -S cert_nickname lists \
+             both, nodes only get the later one, and lose the vote unless they trust its CA."
+        ));
+    }
     Ok(())
+}
+
+/// Returns the nicknames of the server's certificates that one with a key of this kind replaces
+/// when it is listed after them.
+fn rivals(stored: &[Stored], kind: KeyKind) -> BTreeSet<&str> {
+    let is_rival = |one: &&Stored| {
+        let key = one.certificate.public_key().ok();
+        match (key.and_then(|key| kind_of(&key)), kind) {
+            (Some(KeyKind::Rsa(_)), KeyKind::Rsa(_)) => true,
+            (old, new) => old == Some(new),
+        }
+    };
+    let of_server = stored.iter().filter(|one| is_of_server(one));
+    of_server
+        .filter(is_rival)
+        .map(|one| one.nickname.as_str())
+        .collect()
 }
 
 /// Writes the certificate of a CA to the file that nodes import.

@@ -96,7 +96,7 @@ fn check_offer(dir: &Path, nicknames: &[String], findings: &mut Findings) {
         }
     };
     for text in offer.unused() {
-        let fix = "corosync-qnetd-tool certs list (then remove one of them from -S cert_nickname)";
+        let fix = "corosync-qnetd-tool certs list (shows the CA of each certificate)";
         findings.warning(Code::WrongCertificate, text, fix);
     }
     for text in offer.unusable_authorities() {

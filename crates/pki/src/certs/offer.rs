@@ -113,13 +113,14 @@ impl Offer {
         key_number(&usual.and_then(Offered::issuer).or_else(oldest)?.certificate).ok()
     }
 
-    /// Returns a sentence for each configured certificate that no client gets.
+    /// Returns a warning for each configured certificate that no client gets.
     #[must_use]
     pub fn unused(&self) -> Vec<String> {
         let describe = |(hidden, winner): &(Offered, String)| {
             format!(
-                "Nodes never get the certificate \"{}\" ({}), because \"{winner}\" has the same \
-                 type of key",
+                "Nodes never get the certificate \"{0}\" ({1}), because \"{winner}\" has the same \
+                 type of key. If they trust only the CA of \"{0}\", remove \"{winner}\" from \
+                 -S cert_nickname",
                 hidden.nickname,
                 key_name(&hidden.own.certificate)
             )
