@@ -343,6 +343,26 @@ fn restore(from: &Host, to: &Host) -> crate::host::RunResult {
 }
 
 #[test]
+fn restore_announces_deleted_ca() {
+    let Some(host) = with_two_cas() else {
+        return;
+    };
+    host.run_ok(OURS.server, &["--backup", BACKUP]);
+    let notices = || {
+        let result = host.run(OURS.server, &["--restore", BACKUP]);
+        assert_eq!(result.exit, Some(0), "{result:?}");
+        let said = result.out + &result.err;
+        let lines = said.lines().filter(|line| line.contains("adds the CA"));
+        lines.map(str::to_owned).collect::<Vec<_>>()
+    };
+    assert!(notices().is_empty());
+    let delete = format!("certutil -F -d {SERVER_DB} -n 'EC CA'");
+    host.run_ok("sh", &["-c", &delete]);
+    let said = notices();
+    assert!(said.len() == 1 && said[0].ends_with(&delete), "{said:?}");
+}
+
+#[test]
 fn restore_covers_all_cas() {
     let Some(host) = Host::with_scripts() else {
         return;

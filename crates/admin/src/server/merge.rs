@@ -15,7 +15,7 @@ use jiff::Timestamp;
 use libqdevice::base::{Fingerprint, shell_word};
 use openssl::x509::X509;
 use qdevice_pki::certs::{
-    Access, CertError, Crls, Database, DenyList, Filter, Identity, LockedDir, SERVER_NICKNAME,
+    Access, CertError, Crls, Database, DenyList, Filter, Identity, Key, LockedDir, SERVER_NICKNAME,
     Side, Stored, authority_file, read_deny_list,
 };
 use qdevice_system::problem::Problem;
@@ -175,22 +175,39 @@ fn add_certificates(
     Ok(new.len())
 }
 
+/// Returns the CAs that the backup has with their keys, and that the database in `dir` lacks.
+pub(super) fn missing_authorities(
+    backup: &Path,
+    dir: &Path,
+) -> Result<Vec<(Stored, Key)>, CertError> {
+    let present = Database::open(dir, Access::Read)?.certificates()?;
+    let mut missing = Vec::new();
+    for saved in own_authorities(backup)? {
+        if present
+            .iter()
+            .any(|one| one.certificate == saved.certificate)
+        {
+            continue;
+        }
+        if let Some(key) =
+            Database::open(backup, Access::Read)?.private_key_of(&saved.certificate)?
+        {
+            missing.push((saved, key));
+        }
+    }
+    Ok(missing)
+}
+
 /// Adds the CAs whose keys only the backup has. Returns their nicknames.
 fn add_authorities(backup: &Path, database: &LockedDir) -> Result<Vec<String>, Failure> {
     let dir = database.dir();
     let present = Database::open(dir, Access::Read)?.certificates()?;
     let mut added = Vec::new();
-    for Stored {
-        nickname,
-        certificate,
-    } in own_authorities(backup)?
-    {
-        if present.iter().any(|one| one.certificate == certificate) {
-            continue;
-        }
-        let Some(key) = Database::open(backup, Access::Read)?.private_key_of(&certificate)? else {
-            continue;
-        };
+    for (saved, key) in missing_authorities(backup, dir)? {
+        let Stored {
+            nickname,
+            certificate,
+        } = saved;
         let is_namesake = |one: &Stored| {
             let public = one.certificate.public_key();
             one.nickname == nickname && !public.is_ok_and(|public| public.public_eq(&key))

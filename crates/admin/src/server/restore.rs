@@ -8,7 +8,7 @@ use crate::server::database_dir::{self, is_ours, owner_of};
 use crate::server::host_files::HostFiles;
 use crate::server::joined::{JoinedDir, linked, make_for};
 use crate::server::last_backup::LastBackup;
-use crate::server::merge::{Merged, merge};
+use crate::server::merge::{Merged, merge, missing_authorities};
 use crate::server::new_file::create;
 use crate::server::saved_history;
 use crate::server::settings_plan::Existing;
@@ -19,9 +19,11 @@ use crate::shared::files::{Owner, lock, open_unlinked};
 use crate::shared::inventory::from_files;
 use crate::shared::other_files::other_file;
 use jiff::Timestamp;
-use libqdevice::base::shell_word;
+use libqdevice::base::{escape_controls, shell_word};
 use qdevice_health::events::EventKind;
-use qdevice_pki::certs::{CertError, Database, FileOwner, Filter, LockedDir, certificate_der};
+use qdevice_pki::certs::{
+    CertError, Database, FileOwner, Filter, LockedDir, Stored, certificate_der,
+};
 use qdevice_system::durable;
 use rustix::fs::OFlags;
 use std::fs::{self, File};
@@ -49,11 +51,17 @@ pub fn check(dir: &Path, backup: &Backup) -> Result<Vec<String>, Failure> {
     unpack(backup.files(), &trial, &trial, Owner::caller())?;
     // A restore cannot use the backup if its settings are damaged.
     HostFiles::of(backup)?;
-    Ok(describe(backup, &trial, &compare_identity(&trial, dir)?))
+    Ok(describe(
+        backup,
+        &trial,
+        dir,
+        &compare_identity(&trial, dir)?,
+    ))
 }
 
-/// Describes a backup that is unpacked in `new`, and what it means for the revocations.
-fn describe(backup: &Backup, new: &Path, present: &Present) -> Vec<String> {
+/// Describes a backup that is unpacked in `new`, and what it means for the revocations and the CAs
+/// of the database in `dir`.
+fn describe(backup: &Backup, new: &Path, dir: &Path, present: &Present) -> Vec<String> {
     let mut lines = backup_contents::describe(backup, new);
     lines.push(
         match present {
@@ -68,7 +76,25 @@ fn describe(backup: &Backup, new: &Path, present: &Present) -> Vec<String> {
         }
         .to_owned(),
     );
+    if *present == Present::Same {
+        match missing_authorities(new, dir) {
+            Ok(missing) => lines.extend(missing.iter().map(|(one, _)| trust_notice(one, dir))),
+            Err(error) => lines.push(format!("Warning: cannot compare the CAs: {error}")),
+        }
+    }
     lines
+}
+
+/// Announces a CA that the restore adds. It may have been deleted here, or added on another server.
+fn trust_notice(authority: &Stored, dir: &Path) -> String {
+    let nickname = escape_controls(authority.nickname.as_str().into());
+    format!(
+        "The restore adds the CA \"{nickname}\", so the arbiter will accept its nodes. If you have \
+         deleted that CA on purpose, delete it again before you start the arbiter: \
+         certutil -F -d {} -n {}",
+        shell_word(&dir.to_string_lossy()),
+        shell_word(&nickname)
+    )
 }
 
 /// Restores the identity and the settings of a server from a backup. The server must be stopped.
@@ -89,7 +115,7 @@ pub fn restore(
     let prepare = || -> Result<_, Failure> {
         unpack(backup.files(), &new, dir, owner_of(dir))?;
         let present = compare_identity(&new, dir)?;
-        announce(describe(backup, &new, &present));
+        announce(describe(backup, &new, dir, &present));
         let existing = match present {
             Present::Same if site.uses_database() => Existing::Keep,
             Present::Same | Present::Replaceable => Existing::Replace,
