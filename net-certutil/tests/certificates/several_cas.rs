@@ -197,6 +197,31 @@ fn warns_about_second_key_of_same_type() {
 }
 
 #[test]
+fn renewal_skips_certificate_of_external_ca() {
+    let Some(host) = with_two_cas() else {
+        return;
+    };
+    // Without its key, the CA is like one that somebody else runs.
+    let script = format!(
+        "set -e; cd {SERVER_DB}; certutil -F -d . -n 'EC CA'
+         certutil -A -d . -n 'EC CA' -t CT,c,c -i 'qnetd-cacert-EC CA.crt'"
+    );
+    host.run_ok("sh", &["-c", &script]);
+    let server = start(host, &["EC Cert", "QNetd Cert"]).unwrap();
+    let current = |nickname| {
+        offer(&server.host, &[nickname])
+            .preferred()
+            .own
+            .certificate
+            .clone()
+    };
+    let (external, own) = (current("EC Cert"), current("QNetd Cert"));
+    server.host.tool_ok(&["certs", "renew"]);
+    assert_eq!(current("EC Cert"), external);
+    assert_ne!(current("QNetd Cert"), own);
+}
+
+#[test]
 fn adding_a_ca_keeps_existing_nodes() {
     let Some(server) = Arbiter::start() else {
         return;

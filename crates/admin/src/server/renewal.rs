@@ -154,23 +154,26 @@ fn certificate_to_renew(
     )))
 }
 
-/// Renews the certificates that the daemon uses, and its others that a CA of this database has
-/// issued. Returns the date on which the first of them expires.
+/// Renews the server's certificates that a CA of this database has issued, and replaces a lost one.
+/// Returns the date on which the first of them expires.
 pub(super) fn renew_server(site: &ArbiterSite, days: Option<Days>) -> Result<String, CertError> {
     let dir = &site.database;
     Database::existing_files(dir)?;
     let locked = lock(dir)?;
     let mut nicknames = BTreeSet::new();
-    for nickname in server_nicknames(dir)? {
-        match issuer_of(dir, &*newest(dir, &nickname)?) {
-            Ok(Some(_)) => nicknames.insert(nickname),
+    let present = server_nicknames(dir)?;
+    for nickname in &present {
+        match issuer_of(dir, &*newest(dir, nickname)?) {
+            Ok(Some(_)) => nicknames.insert(nickname.clone()),
             Ok(None) | Err(CertError::KeyType { .. } | CertError::Unsupported(_)) => continue,
             Err(error) => return Err(error),
         };
     }
-    // The daemon's settings do not apply to another database.
-    if site.uses_database() || nicknames.is_empty() {
+    if nicknames.is_empty() {
         nicknames.extend(site.nicknames());
+    } else if site.uses_database() {
+        let listed = site.nicknames().into_iter();
+        nicknames.extend(listed.filter(|nickname| !present.contains(nickname)));
     }
     let mut renewed = Vec::new();
     let mut ends = BTreeSet::new();
