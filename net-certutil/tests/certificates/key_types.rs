@@ -114,6 +114,18 @@ fn options_files_choose_default_keys() {
 }
 
 #[test]
+fn curve_overrides_key_size() {
+    let Some(host) = Host::new() else {
+        return;
+    };
+    host.run_ok(
+        OURS.server,
+        &["-i", "-g", "4096", "-k", "ec", "-q", "nistp384"],
+    );
+    assert_eq!(listed(&host, "key_type"), ["P-384"; 2]);
+}
+
+#[test]
 fn weak_key_creates_no_database() {
     let Some(host) = Host::new() else {
         return;

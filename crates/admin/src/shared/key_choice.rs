@@ -102,7 +102,8 @@ impl KeyChoice {
             }
             "" if !is_set(&self.size) => return Ok(None),
             "" | "rsa" => self.rsa()?,
-            "ec" if is_set(&self.size) => {
+            // Beside a curve, `certutil` ignores the size, which may be a default for RSA keys.
+            "ec" if is_set(&self.size) && !is_set(&self.parameters) => {
                 return Err(self
                     .size
                     .invalid("the curve (-q) sets the size of an EC key"));
