@@ -157,6 +157,71 @@ fn identity_stays_when_cas_are_added() {
 }
 
 #[test]
+fn identity_stays_when_older_ca_is_added() {
+    let Some(host) = Host::with_scripts() else {
+        return;
+    };
+    host.run_ok(OURS.server, &["-i"]);
+    let before = offer(&host, &["QNetd Cert"]).identity();
+    // `-w` moves the start of the validity by this many months.
+    add_with_certutil(&host, "Old", "-g 2048 -w -24");
+    for nicknames in [["QNetd Cert", "Old Cert"], ["Old Cert", "QNetd Cert"]] {
+        assert_eq!(offer(&host, &nicknames).identity(), before, "{nicknames:?}");
+    }
+}
+
+#[test]
+fn warns_about_second_key_of_same_type() {
+    let Some(host) = Host::new() else {
+        return;
+    };
+    host.run_ok(OURS.server, &["-i"]);
+    for (nickname, key, rival) in [
+        ("A", &[][..], Some("QNetd Cert")),
+        ("B", &["-k", "ec", "-q", "nistp384"], None),
+        ("C", &["-g", "2048"], None),
+        ("D", &["-k", "rsa"], Some("C")),
+    ] {
+        let authority = format!("{nickname} CA");
+        let args = [&["-I", "-C", &authority, "-S", nickname], key].concat();
+        let result = host.run(OURS.server, &args);
+        let is_expected = match rival {
+            Some(old) => result.err.contains(&format!("type of key as \"{old}\"")),
+            None => result.err.is_empty(),
+        };
+        assert!(result.exit == Some(0) && is_expected, "{result:?}");
+    }
+    let warning = offer(&host, &["QNetd Cert", "A"]).unused().concat();
+    let advice = "If they trust only the CA of \"QNetd Cert\", remove \"A\"";
+    assert!(warning.contains(advice), "{warning}");
+}
+
+#[test]
+fn renewal_skips_certificate_of_external_ca() {
+    let Some(host) = with_two_cas() else {
+        return;
+    };
+    // Without its key, the CA is like one that somebody else runs.
+    let script = format!(
+        "set -e; cd {SERVER_DB}; certutil -F -d . -n 'EC CA'
+         certutil -A -d . -n 'EC CA' -t CT,c,c -i 'qnetd-cacert-EC CA.crt'"
+    );
+    host.run_ok("sh", &["-c", &script]);
+    let server = start(host, &["EC Cert", "QNetd Cert"]).unwrap();
+    let current = |nickname| {
+        offer(&server.host, &[nickname])
+            .preferred()
+            .own
+            .certificate
+            .clone()
+    };
+    let (external, own) = (current("EC Cert"), current("QNetd Cert"));
+    server.host.tool_ok(&["certs", "renew"]);
+    assert_eq!(current("EC Cert"), external);
+    assert_ne!(current("QNetd Cert"), own);
+}
+
+#[test]
 fn adding_a_ca_keeps_existing_nodes() {
     let Some(server) = Arbiter::start() else {
         return;
@@ -300,6 +365,26 @@ const BACKUP: &str = "/etc/corosync/backup.tar";
 fn restore(from: &Host, to: &Host) -> crate::host::RunResult {
     fs::copy(from.path("backup.tar"), to.path("backup.tar")).unwrap();
     to.run(OURS.server, &["--restore", BACKUP])
+}
+
+#[test]
+fn restore_announces_deleted_ca() {
+    let Some(host) = with_two_cas() else {
+        return;
+    };
+    host.run_ok(OURS.server, &["--backup", BACKUP]);
+    let notices = || {
+        let result = host.run(OURS.server, &["--restore", BACKUP]);
+        assert_eq!(result.exit, Some(0), "{result:?}");
+        let said = result.out + &result.err;
+        let lines = said.lines().filter(|line| line.contains("adds the CA"));
+        lines.map(str::to_owned).collect::<Vec<_>>()
+    };
+    assert!(notices().is_empty());
+    let delete = format!("certutil -F -d {SERVER_DB} -n 'EC CA'");
+    host.run_ok("sh", &["-c", &delete]);
+    let said = notices();
+    assert!(said.len() == 1 && said[0].ends_with(&delete), "{said:?}");
 }
 
 #[test]
