@@ -81,7 +81,7 @@ fn without_flickers(outages: Vec<Period>) -> Vec<Period> {
         let last = joined.iter_mut().rfind(|last| last.node == outage.node);
         match last.filter(is_continued) {
             Some(last) => {
-                (last.until_ms, last.is_end_known) = (outage.until_ms, outage.is_end_known)
+                (last.until_ms, last.is_end_known) = (outage.until_ms, outage.is_end_known);
             }
             None => joined.push(outage),
         }
