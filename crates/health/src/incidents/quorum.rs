@@ -16,6 +16,9 @@ pub const START_MS: u64 = 3_000;
 /// Difference between the arbiter's time of an event and the time that a node states for it.
 const TRANSIT_MS: u64 = 1_000;
 
+/// Time for which corosync can restore a withdrawn vote, until the daemon corrects that.
+const FLICKER_MS: u64 = 100;
+
 #[derive(Debug, Default)]
 pub(super) struct Quorum {
     window: Window,
@@ -65,6 +68,25 @@ const fn is_start(outage: &Period, until: Moment) -> bool {
 /// Whether an outage is more than part of a node's start.
 fn is_worth_telling(outage: &Period) -> bool {
     !outage.is_end_known || outage.until_ms.is_none_or(|end| !is_start(outage, end))
+}
+
+/// Joins the sorted outages of a node if it was only quorate for a moment between them.
+fn without_flickers(outages: Vec<Period>) -> Vec<Period> {
+    let mut joined: Vec<Period> = Vec::new();
+    for outage in outages {
+        let is_continued = |last: &&mut Period| {
+            let gap = last.until_ms.map(|until| between(until, outage.from_ms));
+            last.is_end_known && gap.is_some_and(|gap| gap < FLICKER_MS)
+        };
+        let last = joined.iter_mut().rfind(|last| last.node == outage.node);
+        match last.filter(is_continued) {
+            Some(last) => {
+                (last.until_ms, last.is_end_known) = (outage.until_ms, outage.is_end_known)
+            }
+            None => joined.push(outage),
+        }
+    }
+    joined
 }
 
 fn node_of(nodes: &mut BTreeMap<NodeId, Node>, id: NodeId, first_seen: Moment) -> &mut Node {
@@ -237,6 +259,7 @@ impl Quorum {
         past.note_affected();
         past.outages
             .sort_by_key(|period| (period.from_ms, period.node));
+        past.outages = without_flickers(past.outages);
         past.unknown
             .sort_by_key(|period| (period.from_ms, period.node));
         past

@@ -40,6 +40,19 @@ fn lost_uplink_is_no_downtime() {
 }
 
 #[test]
+fn restored_vote_does_not_divide_an_outage() {
+    let mut history = History::healthy();
+    history
+        .quorum(100, 2, "inquorate")
+        .quorum(100, 2, "quorate")
+        .quorum(100, 2, "inquorate")
+        .quorum(150, 2, "quorate");
+    let text = history.text(Source::Qnetd);
+    assert_has(&text, &["n2 had none from 08:01:40 to 08:02:30 (50 s)"]);
+    assert!(!text.contains("(0 s)"), "{text}");
+}
+
+#[test]
 fn survivor_keeps_running_alone() {
     let mut history = History::night();
     history.0.pop();
