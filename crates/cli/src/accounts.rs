@@ -34,7 +34,7 @@ struct Account<'a> {
     began_ms: Moment,
     /// `None` if the incident has not ended.
     ended_ms: Option<Moment>,
-    /// Whether clean stops have caused all of the incident, and no node has lost its quorum.
+    /// Whether clean stops have caused all of the incident, and any outage was brief.
     planned: bool,
     /// The times for which a node had no quorum. Of more than 255, the middle is omitted.
     outages: &'a [Period],

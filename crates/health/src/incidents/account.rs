@@ -297,9 +297,7 @@ impl Writer<'_> {
             }
             Fact::Rejected(loss, why) if why.is_empty() => loss_text(Some(*loss)).to_owned(),
             Fact::Rejected(loss, why) => format!("{} ({why})", loss_text(Some(*loss))),
-            Fact::BackupEnds => {
-                "the backup was made from which this arbiter was later restored".into()
-            }
+            Fact::BackupEnds => "the events that were restored from a backup end".into(),
             Fact::DaemonStopped => format!("{daemon} was stopped cleanly"),
             Fact::DaemonDied { restart, .. } => {
                 let host = match restart {

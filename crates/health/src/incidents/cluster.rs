@@ -30,7 +30,7 @@ pub(super) struct Cluster {
     arbiter: Arbiter,
     is_daemon_stopped: bool,
     /// The version of the daemon's last start.
-    version: Option<String>,
+    pub(super) version: Option<String>,
     /// The number of the daemon's starts since the last event of a node.
     starts: usize,
     /// The nodes that have returned with a new daemon during this incident.
@@ -444,7 +444,7 @@ impl Cluster {
         self.forget_quorum(at);
         self.healthy_since = Some(at);
         self.end_incident(End::Unmonitored, at, out);
-        *self = Self::new(self.source, out.window);
+        self.version = replace(self, Self::new(self.source, out.window)).version;
     }
 
     fn has_visible_problem(&self) -> bool {

@@ -1,5 +1,6 @@
 //! The facts of an incident.
 
+use super::entry::between;
 use crate::events::{Restart, Source};
 use libqdevice::base::{DisconnectReason, NodeId, NodeNames, ServerLoss, VoteReason};
 use libqdevice::report::Moment;
@@ -77,6 +78,14 @@ pub struct Period {
     pub is_start_known: bool,
     /// Whether the daemon has not lost sight of the node before the end.
     pub is_end_known: bool,
+}
+
+impl Period {
+    /// Whether the period has ended soon enough to be part of planned work.
+    fn is_short(&self) -> bool {
+        self.until_ms
+            .is_some_and(|until| between(self.from_ms, until) <= PLANNED_OUTAGE_MS)
+    }
 }
 
 /// A failure or another change during an incident.
@@ -211,7 +220,8 @@ impl Incident {
         self.steps.iter().filter(|step| step.fact.is_failure())
     }
 
-    /// Whether clean stops have caused all of the incident, and no node has lost its quorum.
+    /// Whether clean stops have caused all of the incident, and nodes have lacked quorum only
+    /// briefly while they stopped or started.
     pub fn is_planned(&self) -> bool {
         self.is_routine() && self.failures().all(|step| step.fact.is_clean_stop())
     }
@@ -222,7 +232,25 @@ impl Incident {
         let first = self.failures().next();
         first.is_some_and(|step| step.at == self.began_at)
             && self.failures().all(|step| step.fact.may_be_planned())
-            && self.outages.iter().all(|outage| !outage.is_start_known)
+            && self.outages.iter().all(|it| self.is_of_stop_or_start(it))
+    }
+
+    /// Whether a node has only waited briefly for the others after its start, or was one of the
+    /// last to stop.
+    fn is_of_stop_or_start(&self, outage: &Period) -> bool {
+        let is_its_stop = |step: &Step| {
+            let is_own = match self.source {
+                Source::Qnetd => {
+                    step.fact == Fact::NodeStopped && step.nodes.contains(&outage.node)
+                }
+                Source::Qdevice => step.fact == Fact::DaemonStopped,
+            };
+            let is_at_end = |until: Moment| until.0.abs_diff(step.at.0) <= TOGETHER_MS;
+            is_own && outage.until_ms.is_some_and(is_at_end)
+        };
+        outage.is_short()
+            && (!outage.is_start_known
+                || !outage.is_end_known && self.steps.iter().any(is_its_stop))
     }
 
     /// Whether only the daemon has restarted, and the cluster has returned without a known loss.
@@ -267,7 +295,13 @@ pub(super) fn shorten_steps(steps: &mut Vec<Step>) -> usize {
 
 /// Shortens the outages without making the incident look routine.
 pub(super) fn shorten_outages(outages: &mut Vec<Period>) -> usize {
-    shorten(outages, |outage| usize::from(outage.is_start_known))
+    shorten(outages, |outage| {
+        if !outage.is_short() || outage.is_start_known && outage.is_end_known {
+            2
+        } else {
+            usize::from(outage.is_start_known)
+        }
+    })
 }
 
 /// Removes the middle of a list that has become too long, except for each element that is more
@@ -286,6 +320,12 @@ pub(super) fn shorten<T>(list: &mut Vec<T>, severity: impl Fn(&T) -> usize) -> u
     });
     length - list.len()
 }
+
+/// Time within which the same failure of several nodes is one step.
+pub(super) const TOGETHER_MS: u64 = 2_000;
+
+/// Time for which a node may lack quorum during a planned stop or the following start.
+const PLANNED_OUTAGE_MS: u64 = 30_000;
 
 pub(super) const LONGEST_LIST: usize = 256;
 

@@ -80,8 +80,10 @@ fn without_flickers(outages: Vec<Period>) -> Vec<Period> {
         };
         let last = joined.iter_mut().rfind(|last| last.node == outage.node);
         match last.filter(is_continued) {
+            // The time that a node states for an outage can precede the reports of its flicker.
+            Some(last) if outage.until_ms.is_some() && outage.until_ms < last.until_ms => {}
             Some(last) => {
-                (last.until_ms, last.is_end_known) = (outage.until_ms, outage.is_end_known)
+                (last.until_ms, last.is_end_known) = (outage.until_ms, outage.is_end_known);
             }
             None => joined.push(outage),
         }
@@ -129,7 +131,9 @@ impl Quorum {
                 node.regained_at = at;
             }
             let until_ms = Some(at);
-            self.past.outages.push(Period { until_ms, ..outage });
+            let ended = Period { until_ms, ..outage };
+            node.cover_start(&ended);
+            self.past.outages.push(ended);
         }
     }
 
@@ -181,13 +185,18 @@ impl Quorum {
     /// Handles the statement of a node about its time without a connection.
     pub(super) fn on_absence(&mut self, id: NodeId, at: Moment, absence: &Absence) {
         let node = node_of(&mut self.nodes, id, at);
-        if absence
+        let known_from = before(at, absence.known_ago_ms);
+        let is_since_contact = absence
             .lost_ago_ms
-            .is_some_and(|lost| lost <= absence.known_ago_ms)
-        {
-            node.unknown = None;
-        } else if let Some(unknown) = &mut node.unknown {
-            unknown.until_ms = Some(before(at, absence.known_ago_ms).max(unknown.from_ms));
+            .is_some_and(|lost| lost <= absence.known_ago_ms);
+        // A contact after the daemon's last event shows when it has crashed. A contact after a
+        // known end is one that this history lacks, as after a restore.
+        node.unknown.take_if(|unknown| {
+            is_since_contact
+                && (!unknown.is_start_known || between(unknown.from_ms, known_from) < TRANSIT_MS)
+        });
+        if let Some(unknown) = &mut node.unknown {
+            unknown.until_ms = Some(known_from.max(unknown.from_ms));
         }
         for stated in &absence.without_quorum {
             // An earlier start is that of the node's daemon, or the arbiter has seen it.
@@ -196,7 +205,10 @@ impl Quorum {
                 until_ms: stated.ended_ago_ms.map(|millis| before(at, millis)),
                 ..open(id, before(at, stated.began_ago_ms), is_start_known)
             };
-            self.past.outages.extend(node.add_stated(outage));
+            if let Some(ended) = node.add_stated(outage) {
+                node.cover_start(&ended);
+                self.past.outages.push(ended);
+            }
         }
     }
 
@@ -285,6 +297,18 @@ impl Periods {
 }
 
 impl Node {
+    /// Extends the time out of sight over a start without quorum. Such a start is no outage, so the
+    /// node would otherwise seem to have had quorum during it.
+    fn cover_start(&mut self, outage: &Period) {
+        let Some(unknown) = &mut self.unknown else {
+            return;
+        };
+        let is_adjacent = |until| between(until, outage.from_ms) < TRANSIT_MS;
+        if !is_worth_telling(outage) && unknown.until_ms.is_some_and(is_adjacent) {
+            unknown.until_ms = unknown.until_ms.max(outage.until_ms);
+        }
+    }
+
     /// Merges an outage that the node has stated with the parts of it that the arbiter has seen.
     /// Returns it if it is new and has ended.
     fn add_stated(&mut self, mut outage: Period) -> Option<Period> {

@@ -106,6 +106,8 @@ pub struct Selector<'a> {
     /// The clusters that get the daemon's own events. One that has been away for many restarts does
     /// not, or the time would grow with the product of clusters and restarts.
     active: BTreeSet<String>,
+    /// The version of the daemon's last start, which a cluster that was not active has missed.
+    version: Option<String>,
     notes: Notes,
     /// The selected items by their end and their number.
     items: BTreeMap<(Moment, usize), Item>,
@@ -120,6 +122,7 @@ impl<'a> Selector<'a> {
             query,
             clusters: BTreeMap::new(),
             active: BTreeSet::new(),
+            version: None,
             notes: Notes::default(),
             items: BTreeMap::new(),
             count: 0,
@@ -139,6 +142,9 @@ impl<'a> Selector<'a> {
                 let is_note =
                     self.is_overview() || self.clusters.values().all(|it| it.0.is_empty());
                 self.follow(&entry);
+                if let Kind::DaemonStarted { version } = &entry.kind {
+                    self.version = Some(version.clone());
+                }
                 if is_note {
                     let earlier = self.notes.on_restart(entry);
                     self.add_note(earlier);
@@ -215,11 +221,12 @@ impl<'a> Selector<'a> {
         };
         if !self.active.contains(name) {
             self.active.insert(name.to_owned());
-            self.clusters.entry(name.to_owned()).or_insert_with(|| {
+            let (cluster, _) = self.clusters.entry(name.to_owned()).or_insert_with(|| {
                 let window = self.query.window();
                 let tally = Tally::new(entry.at_ms, window);
                 (Cluster::new(self.source, window), tally)
             });
+            cluster.version.clone_from(&self.version);
         }
         if let Some((cluster, tally)) = self.clusters.get_mut(name) {
             if let Some(name) = &entry.cluster {

@@ -1,7 +1,7 @@
 //! The steps of an incident so far. A failure causes several events, but gets only one step.
 
 use super::entry::between;
-use super::incident::{Fact, KEPT_AT_ENDS, Step, shorten_steps};
+use super::incident::{Fact, KEPT_AT_ENDS, Step, TOGETHER_MS, shorten_steps};
 use crate::events::Restart;
 use libqdevice::base::{DisconnectReason, NodeId};
 use libqdevice::report::Moment;
@@ -175,9 +175,6 @@ impl Steps {
         latest.filter(move |step| step.at.0.abs_diff(at.0) <= millis)
     }
 }
-
-/// Time within which the same failure of several nodes is one step.
-const TOGETHER_MS: u64 = 2_000;
 
 /// Time within which corosync and the arbiter both notice a failure, with the default timeouts.
 const NOTICED_MS: u64 = 15_000;

@@ -83,21 +83,38 @@ impl Tally {
     }
 }
 
-/// Whether the same link has failed again soon after its recovery.
+/// Whether the same link has failed again soon after its recovery, with the same consequences.
 fn is_repetition(last: &Incident, next: &Incident) -> bool {
-    let is_same = |(one, other): (&Step, &Step)| match (&one.fact, &other.fact) {
-        (Fact::Split(_), Fact::Split(_)) => one.fact == other.fact,
-        (Fact::Disconnected(_) | Fact::Left | Fact::ArbiterLost(_), _) => {
-            discriminant(&one.fact) == discriminant(&other.fact) && one.nodes == other.nodes
-        }
-        _ => false,
+    let is_of_link = |step: &Step| {
+        matches!(
+            step.fact,
+            Fact::Split(_) | Fact::Disconnected(_) | Fact::Left | Fact::ArbiterLost(_)
+        )
     };
     let causes = last.failures().next().zip(next.failures().next());
     last.end == End::Healthy
         && last.cluster == next.cluster
         && last.changed_at <= next.began_at
         && between(last.changed_at, next.began_at) <= REPETITION_MS
-        && causes.is_some_and(is_same)
+        && causes.is_some_and(|(one, other)| is_of_link(one) && is_same(one, other))
+        && includes(last, next)
+        && includes(next, last)
+}
+
+/// Whether an incident has all failures of another, and outages on the same nodes.
+fn includes(one: &Incident, other: &Incident) -> bool {
+    // These only show how long or how often the link was down.
+    let is_effect = |step: &Step| matches!(step.fact, Fact::ArbiterUnavailable(_) | Fact::Alarm(_));
+    let has_failure = |step| is_effect(step) || one.failures().any(|own| is_same(own, step));
+    let has_outage = |node| one.outages.iter().any(|own| own.node == node);
+    other.failures().all(has_failure) && other.outages.iter().all(|it| has_outage(it.node))
+}
+
+fn is_same(one: &Step, other: &Step) -> bool {
+    if matches!(one.fact, Fact::Split(_)) {
+        return one.fact == other.fact;
+    }
+    discriminant(&one.fact) == discriminant(&other.fact) && one.nodes == other.nodes
 }
 
 const REPETITION_MS: u64 = 10 * 60_000;

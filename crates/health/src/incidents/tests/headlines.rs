@@ -53,6 +53,24 @@ fn restored_vote_does_not_divide_an_outage() {
 }
 
 #[test]
+fn restored_vote_does_not_shorten_a_stated_outage() {
+    let periods = json!([{"began_ago_ms": 40_003, "ended_ago_ms": null}]);
+    let absence = json!({"node": 2, "lost_ago_ms": 30_000, "known_ago_ms": 30_000,
+        "without_quorum": periods});
+    let mut history = History::healthy();
+    history
+        .quorum(100, 2, "inquorate")
+        .quorum(100, 2, "quorate")
+        .quorum(100, 2, "inquorate")
+        .silent(120, 2)
+        .connect(140, 2, &[1, 2])
+        .add(140, "absence-reported", absence)
+        .quorum(150, 2, "quorate");
+    let expected = "n2 had none from 08:01:39 to 08:02:30 (50 s).";
+    assert_has(&history.text(Source::Qnetd), &[expected]);
+}
+
+#[test]
 fn survivor_keeps_running_alone() {
     let mut history = History::night();
     history.0.pop();
@@ -231,7 +249,7 @@ fn restore_is_not_called_a_crash() {
         &text,
         &[
             "had quorum from 08:01:40 to 08:08:31",
-            "the backup was made",
+            "restored from a backup end",
         ],
     );
     assert!(!text.contains("without a clean stop"), "{text}");
@@ -263,4 +281,101 @@ fn backups_are_not_part_of_a_cluster() {
     history.0.last_mut().unwrap().cluster = None;
     let count = |query| history.select(Source::Qnetd, query).items.len();
     assert_eq!([count(DB), count(Query::default())], [0, 1]);
+}
+
+#[test]
+fn node_does_not_vouch_for_the_time_since_the_backup() {
+    let gap = json!({"reason": RESTORED, "since_ms": START + 100_000});
+    let mut history = History::healthy();
+    history
+        .add(500, MISSED, gap)
+        .add(500, "daemon-started", json!({}));
+    for node in [1, 2] {
+        history.join(510, node).was_quorate(510, node);
+    }
+    let text = history.text(Source::Qnetd);
+    assert!(!text.contains("kept its quorum"), "{text}");
+    let totals = &history.select(Source::Qnetd, DB).totals[0];
+    assert_eq!(totals.unknown_ms, 350_000);
+}
+
+/// Stops n2, so that n1 loses its quorum. n1 stops at this second, and starts alone at 200.
+fn shutdown(second: u64) -> History {
+    let stop = json!({"node": 1, "reason": "closed", "farewell": "stop"});
+    let mut history = History::healthy();
+    history
+        .stop_node_2(100)
+        .quorum(101, 1, "inquorate")
+        .add(second, "node-disconnected", stop)
+        .connect(200, 1, &[1]);
+    history
+}
+
+#[test]
+fn shutdown_is_planned_unless_a_node_lacks_quorum_for_long() {
+    for (stopped, joined, is_planned) in [(104, 205, true), (104, 238, false), (150, 205, false)] {
+        let mut history = shutdown(stopped);
+        history
+            .ring(joined, 1, &[1, 2])
+            .quorum(joined, 1, "quorate")
+            .join(joined, 2);
+        let totals = &history.select(Source::Qnetd, DB).totals[0];
+        let expected = if is_planned {
+            (1, 0, 0)
+        } else {
+            (0, 1, (stopped - 101 + joined - 200) * 1_000)
+        };
+        let found = (
+            totals.planned_stops,
+            totals.incidents,
+            totals.without_quorum_ms,
+        );
+        assert_eq!(found, expected);
+    }
+}
+
+#[test]
+fn node_that_still_waits_for_quorum_is_an_incident() {
+    let mut history = shutdown(104);
+    history.alarm(230, &["no-quorum"]);
+    let totals = &history.select(Source::Qnetd, DB).totals[0];
+    assert_eq!((totals.planned_stops, totals.incidents), (0, 1));
+}
+
+#[test]
+fn different_failures_are_no_repetition() {
+    let mut history = History::default();
+    history
+        .ring(0, 1, &[1, 2])
+        .ring(100, 1, &[1])
+        .ring(120, 1, &[1, 2])
+        .ring(200, 1, &[1])
+        .add(200, "server-disconnected", json!({"reason": "silent"}))
+        .add(220, "server-connected", json!({}))
+        .ring(220, 1, &[1, 2]);
+    assert_eq!(history.select(Source::Qdevice, DB).totals[0].incidents, 2);
+}
+
+#[test]
+fn blackout_lasts_until_a_starting_node_has_quorum() {
+    let mut history = History::healthy();
+    history.silent(100, 1).silent(100, 2);
+    history.connect(200, 1, &[1, 2]).quorum(202, 1, "quorate");
+    history.join(210, 2);
+    let totals = &history.select(Source::Qnetd, DB).totals[0];
+    assert_eq!(totals.unknown_ms, 102_000);
+}
+
+#[test]
+fn first_update_of_the_arbiter_has_the_new_version() {
+    let mut history = History::default();
+    history
+        .add(0, "daemon-started", json!({"version": "4.0.0"}))
+        .join(1, 1)
+        .join(1, 2)
+        .add(100, "daemon-stopped", json!({}))
+        .add(101, "daemon-started", json!({"version": "4.0.1"}))
+        .join(102, 1)
+        .join(102, 2);
+    assert_has(&history.text(Source::Qnetd), &["the new version 4.0.1."]);
 }
