@@ -336,23 +336,73 @@ fn write_at(file: &HistoryFile, millis: u64, event: impl Into<Event>) {
     file.append(&text).unwrap();
 }
 
+const STARTED: EventKind = EventKind::DaemonStarted { version: "4" };
+
+/// Returns the time of each line. That of a gap is its start, and is negative.
+fn times(file: &HistoryFile) -> Vec<i64> {
+    let time = |line: &Value| match line["since_ms"].as_i64() {
+        Some(since) => -since,
+        None => line["at_ms"].as_i64().unwrap(),
+    };
+    lines(file).iter().map(time).collect()
+}
+
+#[test]
+fn restore_adds_nothing_to_times_that_the_host_covers() {
+    let dirs = [(); 2].map(|()| TempDir::new().unwrap());
+    let [other, host] = dirs.each_ref().map(|dir| file_in(dir, 1 << 20));
+    for (file, start) in [(&other, 10), (&host, 20)] {
+        write_at(file, start, STARTED);
+        write_at(file, start + 20, connected("K", Protection::Verified));
+    }
+    write_at(&other, 41, of("K", EventKind::ClusterGone));
+    write_at(&other, 60, STARTED);
+    let saved = other.export().unwrap();
+    for is_added in [true, false] {
+        assert_eq!(host.import(&saved, Some(Moment(70))).unwrap(), is_added);
+        assert_eq!(times(&host), [10, -20, 20, 40, 60, -70]);
+    }
+}
+
+#[test]
+fn newer_backup_replaces_the_gap_of_an_older_one() {
+    for has_run in [false, true] {
+        let dirs = [(); 2].map(|()| TempDir::new().unwrap());
+        let [old, new] = dirs.each_ref().map(|dir| file_in(dir, 1 << 20));
+        write_at(&old, 10, STARTED);
+        let older = old.export().unwrap();
+        write_at(&old, 30, EventKind::DaemonStopped);
+        let mut expected = vec![10, 30, -40];
+        if has_run {
+            write_at(&new, 90, STARTED);
+            expected.push(90);
+        }
+        assert!(new.import(&older, Some(Moment(20))).unwrap());
+        assert!(
+            new.import(&old.export().unwrap(), Some(Moment(40)))
+                .unwrap()
+        );
+        assert_eq!(times(&new), expected);
+    }
+}
+
 #[test]
 fn restore_keeps_own_events_and_marks_the_gap() {
     let dirs = [(); 2].map(|()| TempDir::new().unwrap());
     let [old, new] = dirs.each_ref().map(|dir| file_in(dir, 1 << 20));
     write_at(&old, 10, connected("K", Protection::Verified));
     write_at(&old, 30, of("K", EventKind::ClusterGone));
-    write_at(&new, 20, EventKind::DaemonStarted { version: "4" });
-    write_at(&new, 90, EventKind::DaemonStopped);
+    write_at(&new, 20, EventKind::BackupRestored);
+    write_at(&new, 90, STARTED);
     let (saved, made_at) = (old.export().unwrap(), Some(Moment(50)));
     assert!(new.import(&saved, made_at).unwrap());
     let merged = lines(&new);
     let expected = [
-        "daemon-started",
+        "backup-restored",
         "node-connected",
         "cluster-gone",
         MISSED,
-        "daemon-stopped",
+        "daemon-started",
     ];
     assert_eq!(names(&merged), expected);
     assert_eq!([&merged[3]["since_ms"], &merged[3]["at_ms"]], [50, 90]);
