@@ -26,6 +26,8 @@ pub(crate) type Files = BTreeMap<PathBuf, Vec<u8>>;
 pub struct Backup {
     files: Files,
     made_at: Option<Timestamp>,
+    /// Whether the archive ends within the history.
+    pub(super) is_history_cut: bool,
 }
 
 /// Does not show the files, because they contain keys.
@@ -52,7 +54,12 @@ impl Backup {
         let files = read(file, &archive)?;
         check_is_backup(&files)?;
         let made_at = oldest_time(&archive);
-        Ok(Self { files, made_at })
+        let is_history_cut = history_end(&archive).is_some_and(|end| end > archive.len());
+        Ok(Self {
+            files,
+            made_at,
+            is_history_cut,
+        })
     }
 
     pub const fn files(&self) -> &Files {
@@ -80,6 +87,15 @@ fn oldest_time(archive: &[u8]) -> Option<Timestamp> {
     let entries = archive.entries().ok()?.map_while(Result::ok);
     let times = entries.filter_map(|entry| entry.header().mtime().ok());
     Timestamp::from_second(times.filter(|time| *time > 0).min()?.try_into().ok()?).ok()
+}
+
+/// Returns the position at which the history ends according to its header.
+fn history_end(archive: &[u8]) -> Option<usize> {
+    let mut archive = tar::Archive::new(archive);
+    let mut entries = archive.entries().ok()?.map_while(Result::ok);
+    let entry = entries.find(|entry| *entry.path_bytes() == *HISTORY.as_bytes())?;
+    let end = entry.raw_file_position().checked_add(entry.size())?;
+    end.try_into().ok()
 }
 
 /// Reads an archive, but only the start of a file that is obviously something else.
@@ -140,7 +156,13 @@ fn decompress(file: &Path, mut source: impl Read + Send) -> Result<Vec<u8>, Fail
         plain.map_err(failed)?,
     ) {
         (true, Some(plain)) => Ok(plain),
-        _ => Err(incomplete()),
+        (false, Some(mut plain)) => {
+            // The history then counts as cut off, and the checksums decide about the other files.
+            let end = history_end(&plain).ok_or_else(incomplete)?;
+            plain.truncate(end - 1);
+            Ok(plain)
+        }
+        (_, None) => Err(incomplete()),
     }
 }
 
@@ -312,6 +334,26 @@ mod tests {
             let read = read(SOURCE.as_ref(), &archive[..length]).unwrap();
             let is_whole = names.map(Path::new).map(|name| read[name] == files[name]);
             assert_eq!(is_whole, [true, false, true]);
+        }
+    }
+
+    #[test]
+    fn notices_a_cut_within_the_history_even_if_compressed() {
+        let history: Vec<u8> = (0..8_000_u32)
+            .flat_map(|it| sha256(&it.to_be_bytes()))
+            .collect();
+        let files = Files::from([("key4.db".into(), b"key".into()), (HISTORY.into(), history)]);
+        let plain = write(&files).unwrap();
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, &plain).unwrap();
+        let gzip = Command::new("gzip").arg("-c").arg(file.path()).output();
+        for archive in [plain, gzip.unwrap().stdout] {
+            let read = |length| Backup::read_from(SOURCE.as_ref(), &archive[..length]);
+            assert!(!read(archive.len()).unwrap().is_history_cut);
+            let cut = read(archive.len() / 2).unwrap();
+            assert!(cut.is_history_cut);
+            assert_eq!(cut.files[Path::new("key4.db")], b"key");
+            assert!(read(60).is_err());
         }
     }
 

@@ -74,10 +74,20 @@ pub(super) fn restore(site: &ArbiterSite, backup: &Backup) -> Option<String> {
         return None;
     };
     let path = history.path();
+    // The gap begins at the last event that is left.
+    let end = if backup.is_history_cut {
+        None
+    } else {
+        backup.made_at()
+    };
     let added = create_state_dir(path.parent()?, owner_of(&site.database).ids())
-        .and_then(|()| history.import(saved, backup.made_at()));
+        .and_then(|()| history.import(saved, end));
     let path = path.display();
     match added {
+        Ok(_) if backup.is_history_cut => Some(format!(
+            "Warning: the history in this backup is cut off or damaged, so {path} may lack some of \
+             its events. The other files of the backup are intact."
+        )),
         Ok(true) => Some(format!("Restored the history: {path}")),
         Ok(false) => None,
         Err(error) => Some(format!(
