@@ -2,7 +2,7 @@
 //! running daemon.
 
 use crate::accounts::{Accounts, TOTALS_HEADER, totals_rows};
-use crate::since::{self, Bound};
+use crate::since::Given;
 use crate::table::{self, Layout};
 use crate::tool::{Exit, print, print_json};
 use crate::words;
@@ -28,10 +28,10 @@ pub const DAEMON_TIME: Millis = Millis(3_000);
 pub struct HistoryOptions {
     /// Omit what ended earlier. Examples: 12h, "1 hour ago", 03:00, today, 2027-01-05
     #[arg(long, value_name = "TIME", value_parser = parse_since, allow_hyphen_values = true)]
-    since: Option<Moment>,
+    since: Option<Given>,
     /// Omit what began later
     #[arg(long, value_name = "TIME", value_parser = parse_until, allow_hyphen_values = true)]
-    until: Option<Moment>,
+    until: Option<Given>,
     /// Show only this many of the latest entries
     #[arg(short = 'n', value_name = "NUMBER")]
     limit: Option<NonZeroUsize>,
@@ -53,13 +53,13 @@ impl HistoryOptions {
     }
 }
 
-fn parse_until(text: &str) -> Result<Moment, String> {
-    since::parse(text, Bound::Until, &clock::wall_now())
+fn parse_until(text: &str) -> Result<Given, String> {
+    Given::parse(text, &clock::wall_now())
 }
 
-fn parse_since(text: &str) -> Result<Moment, String> {
-    let since = since::parse(text, Bound::Since, &clock::wall_now())?;
-    if since.0 > clock::wall_millis() {
+fn parse_since(text: &str) -> Result<Given, String> {
+    let since = Given::parse(text, &clock::wall_now())?;
+    if since.as_since.0 > clock::wall_millis() {
         return Err("This time is in the future".to_owned());
     }
     Ok(since)
@@ -104,7 +104,9 @@ impl Timeline {
         options: HistoryOptions,
         format: Format,
     ) -> Result<Self, Failed> {
-        if options.until.is_some() && options.until < options.since {
+        let since = options.since.map(|it| it.as_since);
+        let until = options.until.map(|it| it.until(options.since));
+        if until.is_some() && until < since {
             let text = "The time of --until is before that of --since. Swap them, or add dates\n";
             return Err(Failed::Refused(text.to_owned()));
         }
@@ -122,8 +124,8 @@ impl Timeline {
         };
         let query = Query {
             cluster,
-            since: options.since,
-            until: options.until,
+            since,
+            until,
             limit: options.limit.map(NonZeroUsize::get),
         };
         let prints_events = options.events || format == Format::Json;

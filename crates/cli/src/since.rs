@@ -8,13 +8,39 @@ use libqdevice::report::Moment;
 
 /// The option to which a time belongs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Bound {
+enum Bound {
     Since,
     Until,
 }
 
+/// A time as each option would take it. The two differ for an hour that is still to come today.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Given {
+    pub(crate) as_since: Moment,
+    as_until: Moment,
+}
+
+impl Given {
+    pub(crate) fn parse(text: &str, now: &ZonedDateTime) -> Result<Self, String> {
+        Ok(Self {
+            as_since: parse(text, Bound::Since, now)?,
+            as_until: parse(text, Bound::Until, now)?,
+        })
+    }
+
+    /// Returns the time for `--until`. It means last night if `since` does and precedes it.
+    pub(crate) fn until(self, since: Option<Self>) -> Moment {
+        let is_last_night = |it: Self| it.as_since < it.as_until && it.as_since <= self.as_since;
+        if since.is_some_and(is_last_night) {
+            self.as_since
+        } else {
+            self.as_until
+        }
+    }
+}
+
 /// Parses a time. Without a zone, it is in that of `now`.
-pub(crate) fn parse(text: &str, bound: Bound, now: &ZonedDateTime) -> Result<Moment, String> {
+fn parse(text: &str, bound: Bound, now: &ZonedDateTime) -> Result<Moment, String> {
     let text = text.trim();
     let time = relative(text, now).or_else(|| absolute(text, bound, now));
     let time = time.ok_or(
@@ -217,6 +243,20 @@ mod tests {
         let until = parse("18:00", Bound::Until, &now);
         assert_eq!(until, Ok(moment("2027-01-05T17:00:00")));
         assert!(parse("08:00", Bound::Since, &now) < until);
+    }
+
+    #[test]
+    fn until_follows_since_into_last_night() {
+        let now = in_prague("2027-01-05T16:48:00");
+        let given = |text| Given::parse(text, &now).unwrap();
+        for (since, day) in [("18:30", 4), ("19:30", 5), ("08:00", 5), ("yesterday", 5)] {
+            let until = given("19:00").until(Some(given(since)));
+            assert_eq!(
+                until,
+                moment(&format!("2027-01-0{day}T18:00:00")),
+                "{since}"
+            );
+        }
     }
 
     #[test]
