@@ -48,7 +48,9 @@ impl Certificates {
         let request = Request::new(&name, &key).unwrap();
         let certificate = self.0.certify_cluster(
             &request,
-            (UNIX_EPOCH + Duration::from_millis(wall_millis())).into(),
+            (UNIX_EPOCH + Duration::from_millis(wall_millis()))
+                .try_into()
+                .unwrap(),
         );
         let own = Credential {
             certificate: certificate.unwrap(),
