@@ -8,6 +8,10 @@ use crate::cockpit_host::{arbiter_with, gain_access, is_inside, open, start_node
 use crate::{QDEVICE, QNETD};
 use serde_json::json;
 
+/// Searches the whole page, except for the header of the totals, which has a column of that name.
+const CLAIMS_NO_QUORUM: &str = "/no quorum/i.test(document.body.innerText\
+    .replace(document.querySelector('#totals tr')?.innerText ?? '', ''))";
+
 /// Returns a script that tests the ids of the drawn nodes, and the labels of their partitions.
 fn draws(nodes: &str, fates: &str) -> String {
     let texts = |selector| {
@@ -36,6 +40,7 @@ fn settling_split_draws_each_node_once() {
 
     clusters.split("prod", &[&[1], &[2], &[3], &[4]]);
     browser.until_shown("#clusters .state", "no quorum");
+    assert_eq!(browser.run(CLAIMS_NO_QUORUM), json!(true));
     browser.run("filter.value = 'split'; filter.dispatchEvent(new Event('input'))");
     browser.run("new Promise(done => setTimeout(done, 300))");
     assert_eq!(browser.run(&shows("#clusters", "prod")), json!(true));
@@ -89,8 +94,7 @@ fn returning_cluster_is_not_called_inquorate() {
     testbed.start_arbiter().unwrap();
     browser.until_shown("#clusters .state", "connecting");
     browser.until_shown("#summary", "has not reported its quorum yet");
-    let claim = "/no quorum/i.test(document.body.innerText)";
-    assert_eq!(browser.run(claim), json!(false));
+    assert_eq!(browser.run(CLAIMS_NO_QUORUM), json!(false));
     clusters.delay("prod", &[]);
     browser.until_shown("#summary", "is quorate");
 }
