@@ -9,6 +9,7 @@ use std::net::IpAddr;
 
 /// The clients of a server, and what the server must remember about the real cluster.
 #[derive(Debug, Default)]
+#[expect(clippy::struct_excessive_bools, reason = "they are independent facts")]
 pub(crate) struct Owners {
     pub(crate) clients: BTreeMap<PeerId, Client>,
     /// Connection of the last event, if that was an INIT.
