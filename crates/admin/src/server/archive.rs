@@ -338,7 +338,7 @@ mod tests {
     }
 
     #[test]
-    fn notices_a_cut_within_the_history_even_if_compressed() {
+    fn notices_cut_history() {
         let history: Vec<u8> = (0..8_000_u32)
             .flat_map(|it| sha256(&it.to_be_bytes()))
             .collect();

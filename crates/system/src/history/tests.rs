@@ -348,7 +348,7 @@ fn times(file: &HistoryFile) -> Vec<i64> {
 }
 
 #[test]
-fn restore_adds_nothing_to_times_that_the_host_covers() {
+fn restore_skips_covered_times() {
     let dirs = [(); 2].map(|()| TempDir::new().unwrap());
     let [other, host] = dirs.each_ref().map(|dir| file_in(dir, 1 << 20));
     for (file, start) in [(&other, 10), (&host, 20)] {

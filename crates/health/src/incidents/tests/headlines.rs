@@ -53,7 +53,7 @@ fn restored_vote_does_not_divide_an_outage() {
 }
 
 #[test]
-fn restored_vote_does_not_shorten_a_stated_outage() {
+fn restored_vote_keeps_stated_outage() {
     let periods = json!([{"began_ago_ms": 40_003, "ended_ago_ms": null}]);
     let absence = json!({"node": 2, "lost_ago_ms": 30_000, "known_ago_ms": 30_000,
         "without_quorum": periods});
@@ -284,7 +284,7 @@ fn backups_are_not_part_of_a_cluster() {
 }
 
 #[test]
-fn node_does_not_vouch_for_the_time_since_the_backup() {
+fn time_since_backup_stays_unknown() {
     let gap = json!({"reason": RESTORED, "since_ms": START + 100_000});
     let mut history = History::healthy();
     history
@@ -312,7 +312,7 @@ fn shutdown(second: u64) -> History {
 }
 
 #[test]
-fn shutdown_is_planned_unless_a_node_lacks_quorum_for_long() {
+fn long_outage_makes_shutdown_unplanned() {
     for (stopped, joined, is_planned) in [(104, 205, true), (104, 238, false), (150, 205, false)] {
         let mut history = shutdown(stopped);
         history
@@ -335,7 +335,7 @@ fn shutdown_is_planned_unless_a_node_lacks_quorum_for_long() {
 }
 
 #[test]
-fn node_that_still_waits_for_quorum_is_an_incident() {
+fn waiting_node_is_an_incident() {
     let mut history = shutdown(104);
     history.alarm(230, &["no-quorum"]);
     let totals = &history.select(Source::Qnetd, DB).totals[0];
@@ -357,7 +357,7 @@ fn different_failures_are_no_repetition() {
 }
 
 #[test]
-fn blackout_lasts_until_a_starting_node_has_quorum() {
+fn blackout_lasts_until_quorum() {
     let mut history = History::healthy();
     history.silent(100, 1).silent(100, 2);
     history.connect(200, 1, &[1, 2]).quorum(202, 1, "quorate");
@@ -367,7 +367,7 @@ fn blackout_lasts_until_a_starting_node_has_quorum() {
 }
 
 #[test]
-fn first_update_of_the_arbiter_has_the_new_version() {
+fn first_update_names_new_version() {
     let mut history = History::default();
     history
         .add(0, "daemon-started", json!({"version": "4.0.0"}))
