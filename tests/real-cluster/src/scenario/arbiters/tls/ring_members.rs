@@ -77,7 +77,7 @@ pub(super) fn scenarios() -> Vec<Scenario> {
     ]
 }
 
-fn with_our_arbiter(
+pub(super) fn with_our_arbiter(
     stage: &Stage<'_>,
     conf: Conf,
     play: fn(&mut Cluster) -> Result<()>,

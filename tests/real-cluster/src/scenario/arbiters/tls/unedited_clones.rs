@@ -3,20 +3,20 @@
 use super::neighbour::{
     MAY_BE_COPY, Neighbour, OFFSET, clone_host, reboot_beside, wait_for_output,
 };
+use super::ring_members::with_our_arbiter;
 use super::wait_for;
 use crate::clock::Moment;
 use crate::cluster::{Cluster, EVENT_TIMEOUT, Place};
 use crate::conf::{Conf, Device, PLACE, QNETD, Tls, address_of};
 use crate::host::Host;
 use crate::interrupt;
-use crate::keys::enrol;
 use crate::program::Side;
 use crate::scenario::steps::administrator::shell;
-use crate::scenario::steps::arbiters::{CERTIFICATES, OLD, boot, with_arbiter};
+use crate::scenario::steps::arbiters::{OLD, boot, with_arbiter};
 use crate::scenario::steps::partitions::{
     cut_from_arbiter, ensure_served, outlast_handover, split, wait_for_survivor, wait_for_winner,
 };
-use crate::scenario::{Outcome, Scenario, Stage, only_ours};
+use crate::scenario::{Scenario, only_ours};
 use anyhow::{Context as _, Result, ensure};
 use libqdevice::base::NodeId;
 use std::fs;
@@ -27,44 +27,29 @@ pub(super) fn scenarios() -> Vec<Scenario> {
         Scenario::new(
             "clone-same-file",
             "an unedited clone stays out while the real nodes reboot in turn",
-            |stage| with_tls(stage, with_arbiter(OLD, Tls::On), reboots),
+            |stage| with_our_arbiter(stage, with_arbiter(OLD, Tls::On), reboots),
         ),
         Scenario::new(
             "clone-after-crash",
             "a clone cannot give up the vote of the serving half after a crash of the arbiter",
-            only_ours(|stage| with_tls(stage, with_default_times(), crash_in_split)),
+            only_ours(|stage| with_our_arbiter(stage, with_default_times(), crash_in_split)),
         ),
         Scenario::new(
             "clone-and-reset",
             "the last real node keeps the vote beside a whole clone when its connection is reset",
-            only_ours(|stage| with_tls(stage, with_arbiter(OLD, Tls::On), reset)),
+            only_ours(|stage| with_our_arbiter(stage, with_arbiter(OLD, Tls::On), reset)),
         ),
         Scenario::new(
             "clone-same-nat",
             "a clone stays out although the arbiter sees it at the address of the original",
-            only_ours(|stage| with_tls(stage, with_arbiter(OLD, Tls::On), same_nat)),
+            only_ours(|stage| with_our_arbiter(stage, with_arbiter(OLD, Tls::On), same_nat)),
         ),
         Scenario::new(
             "clone-same-ring",
             "a clone with the ring id of the cluster stays out although it asks first",
-            only_ours(|stage| with_tls(stage, with_arbiter(OLD, Tls::On), same_ring)),
+            only_ours(|stage| with_our_arbiter(stage, with_arbiter(OLD, Tls::On), same_ring)),
         ),
     ]
-}
-
-fn with_tls(
-    stage: &Stage<'_>,
-    conf: Conf,
-    play: fn(&mut Cluster) -> Result<()>,
-) -> Result<Outcome> {
-    if stage.pairing.qnetd == Side::C {
-        return Ok(Outcome::LEFT_OUT);
-    }
-    stage.with_cluster(conf, |cluster, _| {
-        enrol(cluster, CERTIFICATES)?;
-        cluster.start_qnetd(&[])?;
-        play(cluster)
-    })
 }
 
 /// Gives a clone the ring address of node `id` on its interface `ring`.
