@@ -297,8 +297,8 @@ impl Periods {
 }
 
 impl Node {
-    /// Extends the time out of sight over a start without quorum. Such a start is no outage, so the
-    /// node would otherwise seem to have had quorum during it.
+    /// Extends the time out of sight over a start without quorum. It does not count as an outage,
+    /// so the node would otherwise seem to have had quorum during it.
     fn cover_start(&mut self, outage: &Period) {
         let Some(unknown) = &mut self.unknown else {
             return;

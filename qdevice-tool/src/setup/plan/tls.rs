@@ -72,7 +72,7 @@ pub(super) fn check_first_tls(
     if is_refused_by_all(node, &NAME_IN_USE) {
         return refuse(
             "Another cluster with this cluster_name is using the arbiter. It would lose its \
-                 vote if this node used a certificate",
+             vote if this node used a certificate",
             by_hand(RENAME_CLUSTER),
         );
     }
