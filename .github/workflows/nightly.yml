@@ -37,7 +37,7 @@ jobs:
       - run: git config --global --add safe.directory "$PWD"
       - run: cargo xtask nightly ${{ matrix.stage }}
       - if: always()
-        run: tar --ignore-failed-read -czf logs.tar.gz target/test-logs target/nextest fuzz/artifacts
+        run: tar --ignore-failed-read -czf logs.tar.gz target/test-logs target/nextest tests/protocol/fuzz/artifacts
       - if: always()
         uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
         with:

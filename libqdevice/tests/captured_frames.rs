@@ -1,4 +1,4 @@
-//! Checks against frames captured from the C programs, in `tests/data/vectors`.
+//! Checks against frames captured from the C programs, in `libqdevice/tests/vectors`.
 
 use libqdevice::wire::{Deframer, Message, MsgType};
 use std::collections::BTreeSet;
@@ -22,7 +22,7 @@ fn captured() -> Vec<Frame> {
 
 fn read(file: &'static str) -> Vec<Frame> {
     let path = Path::new(env!("CARGO_MANIFEST_DIR"))
-        .join("../tests/data/vectors")
+        .join("tests/vectors")
         .join(file);
     let text = std::fs::read_to_string(path).expect(file);
     let lines = text

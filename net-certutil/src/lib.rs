@@ -203,7 +203,7 @@ mod tests {
         let etc = Etc::new();
         let first = etc.call(Side::Server, &["-i"]);
         if first.2.contains("libsoftokn3.so cannot be loaded") {
-            test_support::skip::because(&first.2);
+            bed::skip::because(&first.2);
             return;
         }
         assert_eq!((first.0, &*first.2), (0, ""));

@@ -391,11 +391,11 @@ fn to_usize(bytes: u32) -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use bed::refusing::RefusingPort;
     use libqdevice::client::AddressFamily;
     use libqdevice::wire::{Echo, InitReply, Malformed, PreInit, PreInitReply};
     use qdevice_pki::certs::{Authority, Credential, DenyList, KeyKind, SERVER_NAME, generate_key};
     use qdevice_pki::tls::{Acceptor, ClientCertificate};
-    use test_support::refusing::RefusingPort;
     use tokio::io::AsyncWriteExt;
     use tokio::net::TcpListener;
 

@@ -1,6 +1,6 @@
 //! Compares how qdevice and Debian's C program handle every cmap key, with a real corosync.
 //!
-//! The values are in `tests/data/cmap/keys.txt`.
+//! The values are in `qdevice/tests/cmap/keys.txt`.
 
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 #![expect(
@@ -11,6 +11,7 @@
 mod namespaces;
 mod rows;
 
+use bed::corosync::ENCRYPTION;
 use namespaces::{hide_system_directories, is_inside, run, start_corosync};
 use rows::{Block, Ends, Place, Programs, Row, Value};
 use std::fs::{self, File};
@@ -18,7 +19,6 @@ use std::io::{Read, Write};
 use std::os::unix::net::UnixStream;
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
-use test_support::corosync::ENCRYPTION;
 
 #[test]
 fn cmap_keys_match_c_program() {
@@ -26,8 +26,8 @@ fn cmap_keys_match_c_program() {
         return;
     }
     hide_system_directories();
-    let with_c = !test_support::skip::without(&[C_PROGRAM]);
-    let blocks = rows::read(include_str!("../../tests/data/cmap/keys.txt"));
+    let with_c = !bed::skip::without(&[C_PROGRAM]);
+    let blocks = rows::read(include_str!("cmap/keys.txt"));
     let mut differences = Vec::new();
     let usual = configuration(None);
     let mut corosync = Corosync::start(&usual);
@@ -52,7 +52,7 @@ fn cmap_keys_match_c_program() {
                 Place::File => {
                     let other = configuration(Some((&block.key, &row.value)));
                     if !is_supported(&other) {
-                        test_support::skip::because(format!(
+                        bed::skip::because(format!(
                             "this corosync does not support {} {:?}",
                             block.key, row.value
                         ));
@@ -70,7 +70,7 @@ fn cmap_keys_match_c_program() {
     assert!(differences.is_empty(), "{}", differences.join("\n"));
 }
 
-/// Sets the cmap keys for a row of `tests/data/cmap/keys.txt`.
+/// Sets the cmap keys for a row of `qdevice/tests/cmap/keys.txt`.
 fn set_row(block: &Block, row: &Row) {
     for (key, value) in &block.with {
         set(key, value);
@@ -89,8 +89,8 @@ fn reset(block: &Block) {
 const OUR_PROGRAM: &str = env!("CARGO_BIN_EXE_corosync-qdevice");
 const C_PROGRAM: &str = "/usr/sbin/corosync-qdevice";
 
-/// Tests a row of `tests/data/cmap/keys.txt` with both programs. Returns the differences from the
-/// expected result.
+/// Tests a row of `qdevice/tests/cmap/keys.txt` with both programs. Returns the differences from
+/// the expected result.
 fn compare_row(block: &Block, row: &Row, with_c: bool) -> Vec<String> {
     let mut differences = Vec::new();
     let mut texts = Vec::new();

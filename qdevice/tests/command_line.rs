@@ -1,13 +1,13 @@
 //! Compares all options and `-S` settings with Debian's `corosync-qdevice`.
 
+use bed::daemon_options::Ends::{Accepted, Refused, Usage, UsageAfter};
+use bed::daemon_options::Takes::{Group, Switch, SwitchOrModel, Text, Umask};
+use bed::daemon_options::{
+    Ends, INT, LLONG, OURS, Programs, Takes, U32, compare_options, compare_settings, from,
+};
 use libqdevice::client::QdeviceSettings;
 use libqdevice::settings::Settings;
 use std::process::Command;
-use test_support::daemon_options::Ends::{Accepted, Refused, Usage, UsageAfter};
-use test_support::daemon_options::Takes::{Group, Switch, SwitchOrModel, Text, Umask};
-use test_support::daemon_options::{
-    Ends, INT, LLONG, OURS, Programs, Takes, U32, compare_options, compare_settings, from,
-};
 
 const PROGRAMS: Programs = Programs {
     name: "corosync-qdevice",
@@ -176,7 +176,7 @@ fn starts_with_extreme_settings() {
         unshare.args(["--net", "--", program]).args(args);
         unshare.output()
     };
-    if test_support::skip::without_namespaces() || test_support::skip::without(&["corosync"]) {
+    if bed::skip::without_namespaces() || bed::skip::without(&["corosync"]) {
         return;
     }
     for end in [0, 1] {

@@ -7,6 +7,7 @@
 
 mod namespaces;
 
+use bed::corosync::ENCRYPTION;
 use libqdevice::base::{NodeId, NodeList, Quorate, RingId};
 use libqdevice::client::{CmapSnapshot, CmapValue};
 use libqdevice::report::{Heading, Moment};
@@ -19,7 +20,6 @@ use qdevice_corosync::{
 use std::fs;
 use std::process::Command;
 use std::time::Duration;
-use test_support::corosync::ENCRYPTION;
 
 #[test]
 fn library_works_with_real_corosync() {

@@ -235,7 +235,7 @@ mod tests {
             .into();
         let status = fixture::server();
         let page = page(&status, &list);
-        let samples = test_support::openmetrics::read(&page).unwrap();
+        let samples = bed::openmetrics::read(&page).unwrap();
         let holders =
             "corosync_qnetd_cluster_vote_holders{cluster=\"B\u{fffd}ro\",cluster_hex=\"42fc726f\"}";
         assert!(samples.contains_key(holders), "{page}");

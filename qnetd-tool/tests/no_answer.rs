@@ -2,7 +2,6 @@
 
 #[test]
 fn missing_reply_is_an_error() {
-    let code =
-        test_support::tools::exit_code_without_reply(env!("CARGO_BIN_EXE_corosync-qnetd-tool"));
+    let code = bed::tools::exit_code_without_reply(env!("CARGO_BIN_EXE_corosync-qnetd-tool"));
     assert_eq!(code, Some(2));
 }

@@ -1,11 +1,11 @@
-//! Compares the tool with the C tool while no daemon is running. `tests/real-cluster` compares them
+//! Compares the tool with the C tool while no daemon is running. `tests/cluster` compares them
 //! with running daemons.
 
 use std::process::Command;
 
 #[test]
 fn usage_errors_match_the_c_tool() {
-    test_support::tools::compare_with_c(
+    bed::tools::compare_with_c(
         env!("CARGO_BIN_EXE_corosync-qnetd-tool"),
         "/usr/bin/corosync-qnetd-tool",
         &[

@@ -1,8 +1,8 @@
 //! Compares the output of our tool and of the C tool for the same C daemon.
 
+use bed::daemon::Server;
 use std::path::Path;
 use std::process::Command;
-use test_support::daemon::Server;
 
 const DAEMON: &str = "/usr/bin/corosync-qnetd";
 const THEIRS: &str = "/usr/bin/corosync-qnetd-tool";
@@ -22,7 +22,7 @@ fn ask(server: &Server, tool: &str, args: &[&str]) -> (Vec<u8>, Vec<u8>, Option<
 
 #[test]
 fn matches_c_tool_and_stops_c_daemon() {
-    if test_support::skip::without(&[DAEMON, THEIRS]) {
+    if bed::skip::without(&[DAEMON, THEIRS]) {
         return;
     }
     let mut server = Server::start(Path::new(DAEMON), &[]).expect("the daemon starts");

@@ -466,7 +466,7 @@ mod tests {
 
     #[test]
     fn reads_id_of_018da59() {
-        let files = Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/released/files");
+        let files = Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/programs/released/files");
         let id = read_id(&files.join("018da59/state.id"));
         let text = fs::read_to_string(files.join("018da59/servers.json")).unwrap();
         // The node has stored the same id.

@@ -1,14 +1,12 @@
 //! Compares all options and `-S` settings with Debian's `corosync-qnetd`.
 
-use libqdevice::server::QnetdSettings;
-use libqdevice::settings::Settings;
-use test_support::daemon_options::Ends::{
-    Accepted, AcceptedWith, Refused, Usage, UsageAfter, Version,
-};
-use test_support::daemon_options::Takes::{Factor, Group, Handover, Switch, Text, Umask};
-use test_support::daemon_options::{
+use bed::daemon_options::Ends::{Accepted, AcceptedWith, Refused, Usage, UsageAfter, Version};
+use bed::daemon_options::Takes::{Factor, Group, Handover, Switch, Text, Umask};
+use bed::daemon_options::{
     Ends, INT, LLONG, Programs, Takes, U32, compare_options, compare_settings, from,
 };
+use libqdevice::server::QnetdSettings;
+use libqdevice::settings::Settings;
 
 const PROGRAMS: Programs = Programs {
     name: "corosync-qnetd",

@@ -185,7 +185,7 @@ commands_pcs() {
 
     all_join --add
     for name in node1 node2; do
-        machine=$name give "$here/../real-cluster/src/pacemaker/fence_test"
+        machine=$name give "$here/../cluster/src/pacemaker/fence_test"
         on $name 'install /root/give/fence_test /usr/sbin/'
     done
     step node1 'pcs stonith create power fence_test pcmk_host_list=node1,node2 --force'

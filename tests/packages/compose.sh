@@ -300,7 +300,7 @@ released_volume() {
 released_clone() {
     local latest update
     on server 'cp -a /root/give /root/new'
-    latest=$("$here/../released/latest.sh")
+    latest=$("$here/../programs/released/latest.sh")
     mapfile -t update < <(git -C "$here" show "$latest:$container_guide" |
         sed -n -e 's/git pull [^&]*&& //' -e '/^## Update$/,/^#/s/^    //p')
     update_clone "$latest" "${update[@]}"

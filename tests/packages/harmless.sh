@@ -224,7 +224,7 @@ container() {
 }
 
 release_scripts() {
-    local make=tests/released/files/make.sh compare=(tests/released/compare.sh today today) command
+    local make=tests/programs/released/files/make.sh compare=(tests/programs/released/compare.sh today today) command
     local -x REAL_CLUSTER=real-cluster
     enter_clone "$project"
     git init -q && git add -A && git -c user.name=test -c user.email=test@example.org commit -q -m test || exit
@@ -234,8 +234,8 @@ release_scripts() {
 
     # CDPATH would lead the scripts to /srv/other. Its "target" is a link, because "files" skips
     # directories of that name.
-    mkdir -p /srv/other/{built,tests/{released,sim/take-back}} && ln -s built /srv/other/target
-    for command in released/{build,beside,compare}.sh sim/take-back/run.sh; do
+    mkdir -p /srv/other/{built,tests/{programs/released,sim/take-back}} && ln -s built /srv/other/target
+    for command in programs/released/{build,beside,compare}.sh sim/take-back/run.sh; do
         CDPATH=/srv/other check "$command ignores CDPATH" harmless interrupted KILL cargo "tests/$command" HEAD
     done
 

@@ -18,7 +18,7 @@ pub(crate) const CRATES: [&str; 13] = [
     "crates/admin",
     "crates/cli",
     "net-certutil",
-    "mail-hook",
+    "crates/mail-hook",
     "crates/corosync",
     "crates/health",
     "crates/pki",

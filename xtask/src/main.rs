@@ -95,7 +95,7 @@ struct ReleaseOptions {
     /// Skip the installation
     #[arg(long)]
     build_only: bool,
-    /// Only regenerate the public names (tests/released)
+    /// Only regenerate the public names (tests/programs/released)
     #[arg(long)]
     names_only: bool,
 }
@@ -219,7 +219,7 @@ fn release(root: &Path, options: &ReleaseOptions) -> Outcome {
         return Ok(());
     }
     // The tarball contains the last commit.
-    let status = ["status", "--porcelain", "tests/released"];
+    let status = ["status", "--porcelain", "tests/programs/released"];
     let changed = run::output(root, "git", &status)?;
     if !changed.is_empty() {
         let text = "commit the public names of this release, then run this again";
@@ -249,7 +249,10 @@ fn release(root: &Path, options: &ReleaseOptions) -> Outcome {
 /// Regenerates the snapshot of the public names.
 fn write_names(root: &Path) -> Outcome {
     let write = ["run", "-q", "-p", "released", "--", "write"];
-    cargo(root, &[&write[..], &["tests/released/names.txt"]].concat())
+    cargo(
+        root,
+        &[&write[..], &["tests/programs/released/names.txt"]].concat(),
+    )
 }
 
 /// Tests real corosync nodes after building all programs.

@@ -97,7 +97,7 @@ mod tests {
         let changed = &features(each("--exclude", TEST_TOOLS)) - &features(Vec::new());
         assert!(
             changed.is_empty(),
-            "these lack a feature of the test tools; add it in test-support: {changed:?}"
+            "these lack a feature of the test tools; add it in bed: {changed:?}"
         );
     }
 }

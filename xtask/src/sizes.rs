@@ -37,11 +37,10 @@ pub(crate) fn check(root: &Path) -> Outcome {
     fail_if_any(&wrong)
 }
 
-/// Returns whether a path relative to the workspace is in the `tests` directory of a package.
+/// Returns whether a path relative to the workspace belongs to the tests of a package.
 pub(crate) fn is_test(file: &Path) -> bool {
-    file.components()
-        .skip(1)
-        .any(|part| part.as_os_str() == "tests")
+    file.starts_with("tests/programs/certificates")
+        || file.iter().skip(1).any(|part| part == "tests")
 }
 
 #[cfg(test)]
@@ -50,7 +49,7 @@ mod tests {
 
     #[test]
     fn only_package_tests_are_exempt() {
-        assert!(is_test(Path::new("libqdevice/tests/decisions.rs")));
+        assert!(is_test(Path::new("libqdevice/tests/decisions/main.rs")));
         assert!(is_test(Path::new("tests/sim/tests/all.rs")));
         assert!(!is_test(Path::new("tests/sim/src/all.rs")));
     }

@@ -1,4 +1,4 @@
-//! Rules for skipped tests. `test_support::skip` is the one way to skip.
+//! Rules for skipped tests. `bed::skip` is the one way to skip.
 
 use crate::run::{Outcome, beside_xtask, fail_if_any};
 use crate::{files, machine};
@@ -92,7 +92,7 @@ fn reject_unexpected(skipped: &Skipped<'_>) -> Outcome {
     fail_if_any(&unexpected)
 }
 
-/// Rejects tests that skip without `test_support::skip`, because nobody would notice.
+/// Rejects tests that skip without `bed::skip`, because nobody would notice.
 pub(crate) fn check(root: &Path) -> Outcome {
     let mut wrong = Vec::new();
     for path in files::rust_below(root)? {
@@ -103,7 +103,7 @@ pub(crate) fn check(root: &Path) -> Outcome {
             let is_ignored = line.trim_start().starts_with("#[ignore") && !is_expected(line);
             if is_ignored || line.contains("println!(\"skipped") {
                 let place = format!("{}:{}", path.display(), index + 1);
-                wrong.push(format!("{place}: use test_support::skip instead"));
+                wrong.push(format!("{place}: use bed::skip instead"));
             }
         }
     }

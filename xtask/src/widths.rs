@@ -7,7 +7,7 @@ use std::path::Path;
 const WIDTH: usize = 100;
 
 /// Generated files, and the files of releases, which must never change.
-const FOREIGN: [&str; 2] = ["completions", "tests/released/files"];
+const FOREIGN: [&str; 2] = ["completions", "tests/programs/released/files"];
 
 /// Fails for each line of prose that is too wide although it could be broken.
 pub(crate) fn check(root: &Path) -> Outcome {

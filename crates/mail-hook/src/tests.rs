@@ -1,12 +1,12 @@
 //! `tests/packages/mail.sh` also tries the hook with real mail servers.
 
 use crate::email::Input;
+use bed::refusing::RefusingPort;
+use bed::script;
 use std::fs;
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::{TcpListener, TcpStream};
 use std::thread;
-use test_support::refusing::RefusingPort;
-use test_support::script;
 
 /// A host whose directory replaces the root, and has the programs that would reach the real mail
 /// server or log.
@@ -190,7 +190,8 @@ fn sender_has_the_best_known_domain() {
 #[test]
 fn reads_settings_of_a67c8df8() {
     let host = Host::new();
-    let settings = include_str!("../../tests/released/files/a67c8df8/qdevice-mail.conf");
+    let settings =
+        include_str!("../../../tests/programs/released/files/a67c8df8/qdevice-mail.conf");
     host.write(SETTINGS, settings);
     assert_eq!(host.run(ALARM).0, 0);
     assert_has(&host.sent(), "-f cluster@example.org root@example.org");

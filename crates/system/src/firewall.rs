@@ -25,10 +25,10 @@ With nftables or iptables, also save the rules so that they survive a reboot"
 #[cfg(test)]
 mod tests {
     use super::*;
+    use bed::namespaces::IsolatedTest;
+    use bed::script::apply;
     use std::net::{TcpListener, TcpStream};
     use std::time::Duration;
-    use test_support::namespaces::IsolatedTest;
-    use test_support::script::apply;
 
     /// `tests/packages/guides.sh` runs the commands for firewalld and ufw.
     #[test]

@@ -5,7 +5,7 @@ use crate::base::words::words;
 words! {
     /// Kind of a finding. Programs match its word, never the English text.
     ///
-    /// A new code needs an entry in tests/data/cures.txt that tests its fix.
+    /// A new code needs an entry in tests/cluster/cures.txt that tests its fix.
     pub enum Code {
         /// The check found no problems.
         Passed = "passed";

@@ -1,6 +1,6 @@
-//! Runs the tables in `tests/data/decisions`, which describe who gets the vote and when.
+//! Runs the tables in this directory, which describe who gets the vote and when.
 //!
-//! `tests/data/decisions/README.md` explains the format.
+//! `README.md` explains the format.
 //!
 //! Every step also checks the pushed votes. They are numbered from 1 on each connection, are for
 //! the last ring that the recipient reported, and precede the reply.
@@ -26,7 +26,7 @@ use std::path::Path;
 
 #[test]
 fn decision_tables() {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/data/decisions");
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/decisions");
     let mut cases = 0;
     let mut wrong = Vec::new();
     for entry in std::fs::read_dir(folder).unwrap() {

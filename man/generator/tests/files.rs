@@ -29,7 +29,7 @@ fn warnings(program: &str, args: &[&str], page: &Path) -> Option<String> {
     let mut command = Command::new(program);
     let output = command.args(args).arg(page).env("MANWIDTH", "80").output();
     let Ok(output) = output else {
-        test_support::skip::because(format!("{program} is not installed"));
+        bed::skip::because(format!("{program} is not installed"));
         return None;
     };
     let text = |bytes| String::from_utf8(bytes).unwrap();

@@ -324,12 +324,12 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 #[cfg(test)]
 mod tests {
     use super::*;
+    use bed::namespaces::IsolatedTest;
     use std::collections::BTreeSet;
     use std::fs;
     use std::net::UdpSocket;
     use std::process::Command;
     use std::thread;
-    use test_support::namespaces::IsolatedTest;
 
     /// The name server replies when it has all questions. One look-up after the other would time
     /// out.

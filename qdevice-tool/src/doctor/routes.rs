@@ -39,7 +39,7 @@ pub(super) fn first_hop(address: IpAddr) -> Option<FirstHop> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use test_support::namespaces::IsolatedTest;
+    use bed::namespaces::IsolatedTest;
 
     #[test]
     fn finds_only_a_single_fixed_gateway() {

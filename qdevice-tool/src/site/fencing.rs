@@ -426,7 +426,7 @@ mod tests {
     /// The file has the commands with which pcs has written it.
     #[test]
     fn usual_constraints_of_pcs_keep_the_devices() {
-        let cib = include_str!("../../../tests/data/pacemaker/pcs.xml");
+        let cib = include_str!("pcs.xml");
         let fencing = Fencing::parse(cib).unwrap();
         assert!(fencing.can_fence("n1", "n2") && fencing.can_fence("n2", "n1"));
         assert!(!fencing.can_fence("n1", "n1") && !fencing.has_unknown_device);

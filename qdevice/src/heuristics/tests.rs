@@ -351,7 +351,7 @@ fn prefer_active_counts_promoted_resources_first() {
     let dir = TempDir::new();
     let fake = |name, command: &str| {
         let script = format!("#!/bin/sh\n{command}\n");
-        test_support::script::install(Path::new(&dir.path(name)), 0o755, &script);
+        bed::script::install(Path::new(&dir.path(name)), 0o755, &script);
     };
     let list = dir.path("resources");
     let program = concat!(env!("CARGO_MANIFEST_DIR"), "/../dist/prefer-active");

@@ -1,9 +1,9 @@
 //! Runs a real corosync in separate namespaces.
 
+use bed::namespaces::{IsolatedTest, empty};
 use std::fs;
 use std::io::{BufRead, BufReader};
 use std::process::{Child, Command, Stdio};
-use test_support::namespaces::{IsolatedTest, empty};
 
 /// Returns true inside the namespaces, where the test continues. See [`IsolatedTest::is_inside`].
 pub(crate) fn is_inside(name: &str) -> bool {

@@ -1,4 +1,4 @@
-//! Parser for `tests/data/cmap/keys.txt` and for the output of the daemons.
+//! Parser for `qdevice/tests/cmap/keys.txt` and for the output of the daemons.
 
 /// Tested values of one key.
 #[derive(Debug)]

@@ -153,13 +153,13 @@ fn is_in_use(port: u16) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use bed::namespaces::{IsolatedTest, empty};
+    use bed::script::apply;
     use libqdevice::report::Severity;
-    use test_support::namespaces::{IsolatedTest, empty};
-    use test_support::script::apply;
 
     #[test]
     fn proposed_command_finds_program_on_the_port() {
-        if test_support::skip::without(&["ss"]) {
+        if bed::skip::without(&["ss"]) {
             return;
         }
         let listener = TcpListener::bind("0.0.0.0:0").unwrap();

@@ -194,11 +194,11 @@ const MIN_FREE: u64 = 1 << 20;
 #[cfg(test)]
 mod tests {
     use super::*;
+    use bed::namespaces::IsolatedTest;
+    use bed::script::apply;
     use libqdevice::report::Severity;
     use std::os::unix::fs::{PermissionsExt as _, chown};
     use std::process::Command;
-    use test_support::namespaces::IsolatedTest;
-    use test_support::script::apply;
 
     /// User id and group id of an unprivileged user.
     const USER: (u32, u32) = (65_534, 65_534);
@@ -216,7 +216,7 @@ mod tests {
 
     #[test]
     fn proposed_owner_can_read_the_database() {
-        if test_support::skip::without_root() {
+        if bed::skip::without_root() {
             return;
         }
         let dir = tempfile::tempdir().unwrap();
@@ -243,7 +243,7 @@ mod tests {
 
     #[test]
     fn proposed_owner_can_save_votes_behind_a_link() {
-        if test_support::skip::without_root() {
+        if bed::skip::without_root() {
             return;
         }
         let dir = tempfile::tempdir().unwrap();
@@ -258,7 +258,7 @@ mod tests {
 
     #[test]
     fn proposed_owner_can_use_the_tokens() {
-        if test_support::skip::without_root() {
+        if bed::skip::without_root() {
             return;
         }
         let (database, state) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
@@ -292,7 +292,7 @@ mod tests {
 
     #[test]
     fn proposed_directory_can_hold_the_state() {
-        if test_support::skip::without_root() {
+        if bed::skip::without_root() {
             return;
         }
         let dir = tempfile::tempdir().unwrap();
@@ -349,7 +349,7 @@ mod tests {
 
     #[test]
     fn proposed_mode_opens_the_parent_directory() {
-        if test_support::skip::without_root() {
+        if bed::skip::without_root() {
             return;
         }
         let parent = tempfile::tempdir().unwrap();

@@ -1,6 +1,7 @@
 //! Tests on which addresses clients reach our daemon and the C daemon, with `-4`, `-6` and `-l`.
 
 use crate::support::{Client, PROGRAM, TestEnv, is_installed, output, stderr};
+use bed::namespaces::IsolatedTest;
 use rustix::net::sockopt::{set_ipv6_v6only, set_socket_reuseaddr};
 use rustix::net::{AddressFamily, SocketType, bind, getsockname, socket};
 use std::fs;
@@ -8,7 +9,6 @@ use std::net::{IpAddr, Ipv6Addr, SocketAddr, TcpListener, TcpStream};
 use std::os::fd::OwnedFd;
 use std::process::Command;
 use std::thread;
-use test_support::namespaces::IsolatedTest;
 
 const C_PROGRAM: &str = "/usr/bin/corosync-qnetd";
 
@@ -134,7 +134,7 @@ fn wrong_address_is_an_error() {
 fn has_ipv6() -> bool {
     let has = TcpListener::bind((Ipv6Addr::LOCALHOST, 0)).is_ok();
     if !has {
-        test_support::skip::because("IPv6 is not available");
+        bed::skip::because("IPv6 is not available");
     }
     has
 }

@@ -1,9 +1,9 @@
 //! Tests of a state directory whose disk does not respond.
 
 use crate::support::TestEnv;
+use bed::namespaces::{IsolatedTest, empty};
 use std::fs::{self, File};
 use std::process::Command;
-use test_support::namespaces::{IsolatedTest, empty};
 
 const STATE: [&str; 2] = ["-S", "state_file=/run/state/state.json"];
 
@@ -63,7 +63,7 @@ fn hang() -> File {
 
 fn is_inside(name: &str) -> bool {
     if File::open("/dev/fuse").is_err() {
-        test_support::skip::because("no permission to open /dev/fuse");
+        bed::skip::because("no permission to open /dev/fuse");
         return false;
     }
     let isolated = IsolatedTest {

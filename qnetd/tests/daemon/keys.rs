@@ -85,7 +85,7 @@ impl Keys {
             Ok(database) => database,
             Err(CertError::Exists { .. }) => Database::open(dir, Access::Write).unwrap(),
             Err(missing @ CertError::NoLibrary { .. }) => {
-                test_support::skip::because(missing);
+                bed::skip::because(missing);
                 return false;
             }
             Err(error) => panic!("{error}"),

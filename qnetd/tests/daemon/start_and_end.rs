@@ -80,7 +80,7 @@ impl Drop for KillOnDrop<'_> {
 
 #[test]
 fn parent_exits_when_daemon_is_ready() {
-    if test_support::skip::without(&["ps", "kill"]) {
+    if bed::skip::without(&["ps", "kill"]) {
         return;
     }
     let env = TestEnv::new();

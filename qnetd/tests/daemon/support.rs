@@ -1,3 +1,5 @@
+pub(crate) use bed::daemon::Daemon;
+use bed::servers::{free_address, write_clean_state};
 use libqdevice::base::{Millis, NodeId, NodeList, RingId};
 use libqdevice::wire::{Deframer, Echo, Init, Message, NodeListKind, NodeListReport, PreInit};
 use qdevice_system::ipc_client;
@@ -6,8 +8,6 @@ use std::net::{SocketAddr, TcpStream};
 use std::path::PathBuf;
 use std::process::{Command, Output, Stdio};
 use std::time::Duration;
-pub(crate) use test_support::daemon::Daemon;
-use test_support::servers::{free_address, write_clean_state};
 
 pub(crate) const PROGRAM: &str = env!("CARGO_BIN_EXE_corosync-qnetd");
 
@@ -49,7 +49,7 @@ impl TestEnv {
     /// Like [`command_of`](Self::command_of), but without the options for the listening address.
     pub(crate) fn command_without_address(&self, program: &str) -> Command {
         let mut command = Command::new(program);
-        let settings = test_support::host::private_settings(program.as_ref(), self.dir.path());
+        let settings = bed::host::private_settings(program.as_ref(), self.dir.path());
         command.args(["-s", "off", "-S", &settings]);
         command
     }
@@ -89,7 +89,7 @@ pub(crate) fn stderr(output: &Output) -> String {
 
 /// Whether a C program is installed. Skips the test if not.
 pub(crate) fn is_installed(program: &str) -> bool {
-    !test_support::skip::without(&[program])
+    !bed::skip::without(&[program])
 }
 
 /// A test client that can send any message.

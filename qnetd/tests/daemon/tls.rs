@@ -436,7 +436,7 @@ fn revoking_other_form_disconnects_client() {
 #[test]
 fn crlutil_disconnects_and_locks_out_client() {
     let (keys, env) = (Keys::new(), TestEnv::new());
-    if test_support::skip::without(&["crlutil"]) || !keys.install(&env.database()) {
+    if bed::skip::without(&["crlutil"]) || !keys.install(&env.database()) {
         return;
     }
     let daemon = env.start_tls("req");
@@ -552,7 +552,7 @@ fn missing_database_error_names_the_fix() {
 /// cluster's certificate.
 #[test]
 fn unreadable_database_error_names_its_owner() {
-    if test_support::skip::without_root() || !is_installed("/usr/bin/setpriv") {
+    if bed::skip::without_root() || !is_installed("/usr/bin/setpriv") {
         return;
     }
     let env = TestEnv::new();

@@ -89,4 +89,4 @@ pub(crate) fn has_own_run() -> bool {
 
 static OWN_RUN: AtomicBool = AtomicBool::new(false);
 
-const INSIDE: &str = "TEST_SUPPORT_INSIDE";
+const INSIDE: &str = "BED_INSIDE";

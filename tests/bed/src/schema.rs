@@ -79,7 +79,7 @@ fn compile(schema: Schema, name: &str) -> Result<Rule, String> {
 
 #[cfg(not(feature = "validator"))]
 fn validate(_: Schema, _: &str, _: &Value) -> Result<(), String> {
-    Err("test-support is built without its feature validator".to_owned())
+    Err("bed is built without its feature validator".to_owned())
 }
 
 /// Makes a rule and all below it reject what they do not name.

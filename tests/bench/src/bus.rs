@@ -1,11 +1,11 @@
 use crate::clock;
 use crate::server::ToolReply;
 use anyhow::{Context as _, Result, bail};
+use bed::bus::Bus;
 use std::fs;
 use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
-use test_support::bus::Bus;
 
 /// Starts a private bus that allows everything, with its files in `scratch`.
 pub(crate) fn start(scratch: &Path) -> Result<Bus> {

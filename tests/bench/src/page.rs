@@ -186,7 +186,7 @@ mod tests {
 
     #[test]
     fn page_has_the_latest_figures() {
-        let docs = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/reference");
+        let docs = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference");
         let read = |name| fs::read_to_string(docs.join(name)).unwrap();
         let mut figures = Figures::default();
         figures.read(&read("performance/figures.csv"));

@@ -1,6 +1,9 @@
 use crate::clock;
 use crate::keys::Keys;
 use anyhow::{Context as _, Result, bail};
+use bed::bus::Bus;
+use bed::process::Process;
+use bed::servers::write_clean_state;
 use rustix::process::Signal;
 use std::fs;
 use std::io::{Read as _, Write as _};
@@ -10,9 +13,6 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::Duration;
 use tempfile::TempDir;
-use test_support::bus::Bus;
-use test_support::process::Process;
-use test_support::servers::write_clean_state;
 
 /// Settings without which the C server cannot handle this load.
 ///
@@ -83,7 +83,7 @@ impl Server {
             file("lock").display(),
             file("socket").display()
         );
-        if test_support::host::is_ours(&program.path) {
+        if bed::host::is_ours(&program.path) {
             // The C program does not have these settings.
             all = format!(
                 "{all},state_file={},event_hook={}",
@@ -97,7 +97,7 @@ impl Server {
         }
         // The kernel kills the server when the benchmark ends, even after SIGKILL.
         let mut command = Command::new("setpriv");
-        test_support::host::hide_bus(&mut command);
+        bed::host::hide_bus(&mut command);
         command
             .args(["--pdeathsig", "KILL", "--"])
             .arg(&program.path)

@@ -14,10 +14,10 @@ const C_SERVER: &str = "/usr/bin/corosync-qnetd";
 /// Returns the path of our server in the build directory. Skips the test if the C server is
 /// missing.
 fn server() -> Option<PathBuf> {
-    if test_support::skip::without(&[C_SERVER]) {
+    if bed::skip::without(&[C_SERVER]) {
         return None;
     }
-    Some(test_support::servers::ours("corosync-qnetd"))
+    Some(bed::servers::ours("corosync-qnetd"))
 }
 
 #[test]
@@ -61,7 +61,7 @@ fn all_servers_admit_clients_with_tls() {
 
 #[test]
 fn measures_few_clients_on_a_bus() {
-    if test_support::skip::without(&["dbus-daemon", "busctl"]) {
+    if bed::skip::without(&["dbus-daemon", "busctl"]) {
         return;
     }
     let Some(server) = server() else {
@@ -94,7 +94,7 @@ fn measure(server: &Path, arguments: &[&str]) -> String {
 
 #[test]
 fn killed_benchmark_leaves_no_server() {
-    if test_support::skip::without(&[C_SERVER]) {
+    if bed::skip::without(&[C_SERVER]) {
         return;
     }
     // This server keeps the benchmark's output open while it runs, and never reports that it is
@@ -102,7 +102,7 @@ fn killed_benchmark_leaves_no_server() {
     let folder = tempfile::tempdir().unwrap();
     let server = folder.path().join("server");
     let script = "#!/bin/sh\necho started\nexec sleep 60\n";
-    test_support::script::install(&server, 0o700, script);
+    bed::script::install(&server, 0o700, script);
     let mut bench = Command::new(env!("CARGO_BIN_EXE_bench"))
         .args(["load", "--only", "ours", "--clients", "2", "--ours"])
         .arg(&server)
@@ -127,12 +127,12 @@ fn killed_benchmark_leaves_no_server() {
 fn every_command_runs_on_a_small_cluster() {
     let missing = real_cluster::program::missing_system();
     if !missing.is_empty() {
-        return test_support::skip::because(missing.join(", "));
+        return bed::skip::because(missing.join(", "));
     }
-    if test_support::skip::without(&["dbus-daemon", "busctl", "openssl"]) {
+    if bed::skip::without(&["dbus-daemon", "busctl", "openssl"]) {
         return;
     }
-    test_support::servers::build_missing(&[
+    bed::servers::build_missing(&[
         "corosync-qnetd",
         "corosync-qnetd-tool",
         "corosync-qnetd-certutil",
@@ -142,7 +142,7 @@ fn every_command_runs_on_a_small_cluster() {
     ]);
     let output = Command::new(env!("CARGO_BIN_EXE_bench"))
         .args("commands --nodes 2 --clusters 2 --certificates 2 --rounds 1 --programs".split(' '))
-        .arg(test_support::servers::build_directory())
+        .arg(bed::servers::build_directory())
         .output()
         .unwrap();
     let table = String::from_utf8_lossy(&output.stdout);

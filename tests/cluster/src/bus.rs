@@ -5,9 +5,9 @@ use crate::host::Host;
 use crate::interrupt;
 use crate::process::SHORT_TIMEOUT;
 use anyhow::{Context as _, Result};
+use bed::bus::{self, ACTIONS, Bus, Heard, Monitor, POLKITD, RULES};
 use std::fs::{self, File};
 use std::path::Path;
-use test_support::bus::{self, ACTIONS, Bus, Heard, Monitor, POLKITD, RULES};
 
 /// A system bus, with polkit if it is installed. Dropping it stops both.
 #[derive(Debug)]

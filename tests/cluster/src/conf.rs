@@ -1,11 +1,11 @@
 //! Writes the corosync.conf of a cluster. [corosync.conf(5), corosync-qdevice(8)]
 
+use bed::corosync::{ENCRYPTION, PRIORITY};
 use libqdevice::base::{Algorithm, KeepActivePartition, NodeId, TieBreaker};
 use libqdevice::vote::WaitForAll;
 use std::fmt;
 use std::net::Ipv4Addr;
 use std::time::Duration;
-use test_support::corosync::{ENCRYPTION, PRIORITY};
 
 /// Returns the address of a node; it is the same in every cluster.
 ///

@@ -4,6 +4,7 @@ use crate::clock::Moment;
 use crate::host::Host;
 use crate::process;
 use anyhow::{Context as _, Result, bail, ensure};
+use bed::process::Process;
 use rustix::process::Signal;
 use std::fs::OpenOptions;
 use std::io::Write as _;
@@ -11,7 +12,6 @@ use std::os::fd::OwnedFd;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus, Stdio};
 use std::time::Duration;
-use test_support::process::Process;
 
 /// A running daemon. Dropping it kills the process.
 #[derive(Debug)]

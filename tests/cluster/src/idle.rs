@@ -228,9 +228,9 @@ const MINUTE: f64 = 60.0;
 #[cfg(test)]
 mod tests {
     use super::*;
+    use bed::process::Process;
     use std::io::{BufRead as _, BufReader, Write as _};
     use std::process::{ChildStdin, ChildStdout, Command, Stdio};
-    use test_support::process::Process;
 
     /// Shell whose resource usage a test measures.
     ///

@@ -35,7 +35,7 @@ pub fn hold(folder: &Path) -> Result<()> {
         fs::create_dir_all(&kept).with_context(|| kept.display().to_string())?;
         mount_bind(&kept, place).with_context(|| format!("cannot mount over {place}"))?;
     }
-    let hidden = test_support::host::HIDDEN
+    let hidden = bed::host::HIDDEN
         .into_iter()
         .filter(|place| Path::new(place).is_dir());
     for place in FRESH.into_iter().chain(hidden) {

@@ -9,6 +9,7 @@ use crate::process::Finished;
 use crate::program::{Program, Programs, Side};
 use crate::votes::{Entry, Votes};
 use anyhow::{Context as _, Result, anyhow, bail};
+use bed::process::Process;
 use libqdevice::base::NodeId;
 use std::io::{BufRead as _, BufReader};
 use std::path::Path;
@@ -16,7 +17,6 @@ use std::process::Stdio;
 use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::Duration;
-use test_support::process::Process;
 
 /// Usual polling interval of the watcher.
 const WATCH_PERIOD: Duration = Duration::from_millis(20);

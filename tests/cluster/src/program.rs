@@ -128,8 +128,8 @@ pub fn missing_system() -> Vec<String> {
         ("corosync-quorumtool", "corosync"),
     ];
     let mut missing = Vec::new();
-    if !test_support::skip::may_create_namespaces() {
-        missing.push(test_support::skip::NO_NAMESPACES.to_owned());
+    if !bed::skip::may_create_namespaces() {
+        missing.push(bed::skip::NO_NAMESPACES.to_owned());
     }
     for (name, package) in needed {
         if installed(name).is_none() {

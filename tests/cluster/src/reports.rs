@@ -4,9 +4,9 @@ use crate::cluster::Cluster;
 use crate::process::Finished;
 use crate::program::Side;
 use anyhow::{Context as _, Result, anyhow, ensure};
+use bed::openmetrics;
+use bed::schema::Schema;
 use serde_json::Value;
-use test_support::openmetrics;
-use test_support::schema::Schema;
 
 /// Checks the reports of all our running daemons.
 pub fn check(cluster: &Cluster) -> Result<()> {

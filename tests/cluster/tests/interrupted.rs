@@ -54,7 +54,7 @@ fn interrupted_run(folder: &Path, signal: Signal) -> Result<ExitStatus> {
 fn terminated_run_cleans_up_and_exits_with_130() {
     let missing = missing();
     if !missing.is_empty() {
-        return test_support::skip::because(missing.join("; "));
+        return bed::skip::because(missing.join("; "));
     }
     let folder = tempfile::tempdir().unwrap();
     let status = interrupted_run(folder.path(), Signal::TERM).unwrap();
@@ -66,7 +66,7 @@ fn terminated_run_cleans_up_and_exits_with_130() {
 fn killed_run_ends_programs_and_can_be_cleaned() {
     let missing = missing();
     if !missing.is_empty() {
-        return test_support::skip::because(missing.join("; "));
+        return bed::skip::because(missing.join("; "));
     }
     let folder = tempfile::tempdir().unwrap();
     interrupted_run(folder.path(), Signal::KILL).unwrap();

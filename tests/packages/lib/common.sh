@@ -206,7 +206,7 @@ collects() (
 released=$work/released
 pack_release() {
     local release programs
-    release=$("$here/../released/latest.sh") && programs=${RELEASE_PROGRAMS:-$("$here/../released/build.sh" "$release" --bins)} || return
+    release=$("$here/../programs/released/latest.sh") && programs=${RELEASE_PROGRAMS:-$("$here/../programs/released/build.sh" "$release" --bins)} || return
     rm -rf "$released" && mkdir "$released" && git -C "$here/../.." archive "$release" | tar -x -C "$released" || return
     # With this file and this trial, the script only packs.
     touch "$released/quick-root.made"

@@ -1,13 +1,13 @@
 //! A running server that nodes can join.
 
 use crate::host::{Host, OURS, RunResult};
+use bed::daemon::Daemon;
+use bed::servers::{free_address, ours};
 use qdevice_system::corosync_conf::CorosyncConf;
 use std::io;
 use std::net::SocketAddr;
 use std::path::Path;
 use std::time::Duration;
-use test_support::daemon::Daemon;
-use test_support::servers::{free_address, ours};
 
 /// A running server.
 pub(crate) struct Arbiter {

@@ -6,10 +6,10 @@ use crate::host::{
     enrolled, signed, tool,
 };
 use crate::remedies::follow;
+use bed::servers;
 use jiff::Timestamp;
 use qdevice_pki::certs::{AUTHORITY_NICKNAME, Access, Authority, Database, Days, Request};
 use std::fs;
-use test_support::servers;
 
 const CONF: &str = "totem {
  cluster_name: c

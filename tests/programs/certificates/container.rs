@@ -1,9 +1,9 @@
 //! Tests the start script of the container without a container engine.
 
 use crate::host::{Host, OURS};
-use test_support::daemon::Daemon;
-use test_support::servers::{free_address, ours};
-use test_support::{script, skip};
+use bed::daemon::Daemon;
+use bed::servers::{free_address, ours};
+use bed::{script, skip};
 
 const START: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../dist/container/start");
 

@@ -1,9 +1,9 @@
 //! Tests our commands on a database in which `crlutil` has revoked certificates.
 
 use crate::host::{self, Host, OURS, REQUEST, RunResult, SCRIPTS, SERVER_DB, signed};
+use bed::skip;
 use qdevice_pki::certs::parse_certificate;
 use std::fs;
-use test_support::skip;
 
 const BACKUP: &str = "/etc/corosync/backup.tar";
 

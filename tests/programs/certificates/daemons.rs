@@ -3,12 +3,12 @@
 //! Runs our daemons and the C daemons, with databases of our programs and of the original scripts.
 
 use crate::host::{Host, NODE_DB, OURS, Programs, REQUEST, SCRIPTS, SERVER_DB, signed};
+use bed::servers;
 use jiff::Timestamp;
 use qdevice_pki::certs::{
     AUTHORITY_NICKNAME, Access, Authority, Database, Days, SERVER_NICKNAME, parse_certificate,
 };
 use std::fs;
-use test_support::servers;
 
 /// Shell script that runs corosync, the server and the node's daemon on one host.
 ///
@@ -105,7 +105,7 @@ pub(crate) fn enrolled(server: Programs, node: Programs) -> Option<Host> {
 
 fn enrolled_with_key(server: Programs, node: Programs, key_type: &str) -> Option<Host> {
     let host = Host::with_scripts()?;
-    if test_support::skip::without(&["corosync", "corosync-qnetd", "corosync-qdevice", "ip"]) {
+    if bed::skip::without(&["corosync", "corosync-qnetd", "corosync-qdevice", "ip"]) {
         return None;
     }
     host.enrol_with_key(server, node, "c", key_type);

@@ -3,9 +3,9 @@
 use crate::arbiter::Arbiter;
 use crate::host::{Host, OURS, RunResult, SERVER_DB, enrolled};
 use crate::remedies::{follow, proposed};
+use bed::{servers, skip};
 use rustix::fs::{FlockOperation, fcntl_lock};
 use std::fs::{self, File};
-use test_support::{servers, skip};
 
 const BACKUP: &str = "/etc/corosync/qnetd.tar";
 

@@ -59,7 +59,7 @@ fn converts_old_database_format() {
     for dir in [SERVER_DB, NODE_DB] {
         let made = host.run("certutil", &["-N", "--empty-password", "-d", &old(dir)]);
         if made.exit != Some(0) || !host.path("qnetd/nssdb/cert8.db").exists() {
-            test_support::skip::because("this version of NSS no longer knows the old format");
+            bed::skip::because("this version of NSS no longer knows the old format");
             return;
         }
     }
@@ -121,7 +121,7 @@ os.kill(os.getpid(), 9)
         let host = host.clone_host();
         let (server, node) = (format!("{SERVER_DB}/{file}"), format!("{NODE_DB}/{file}"));
         if !interrupt(&host, &server) || !interrupt(&host, &node) {
-            test_support::skip::because("python3 with sqlite3 is not installed");
+            bed::skip::because("python3 with sqlite3 is not installed");
             return;
         }
         let listing = host.run("certutil", &["-L", "-d", SERVER_DB]);
@@ -204,9 +204,7 @@ base.commit()
         let host = host.clone_host();
         let file = format!("{NODE_DB}/cert9.db");
         if host.run("python3", &["-c", NEWER_FORM, &file, value]).exit != Some(0) {
-            test_support::skip::because(
-                "needs python3 with sqlite3, and a version of NSS before 3.114",
-            );
+            bed::skip::because("needs python3 with sqlite3, and a version of NSS before 3.114");
             return;
         }
         match load(&host) {
@@ -244,7 +242,7 @@ sys.stdin.read()
     drop(holder.stdin.take());
     holder.wait().unwrap();
     if line != "held\n" {
-        test_support::skip::because("python3 with sqlite3 is not installed");
+        bed::skip::because("python3 with sqlite3 is not installed");
         return;
     }
     assert_eq!(refused.exit, Some(1));

@@ -1,5 +1,6 @@
 //! Simulated hosts: each has its own `/etc/corosync`, `/var/lib` and `/run` in a mount namespace.
 
+use bed::{servers, skip};
 use libqdevice::report::Code;
 use qdevice_health::checks::{self, Finding};
 use rustix::fs::StatVfsMountFlags;
@@ -10,7 +11,6 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 use std::sync::OnceLock;
-use test_support::{servers, skip};
 
 /// Our programs.
 pub(crate) const OURS: Programs = Programs {
@@ -78,7 +78,7 @@ pub(crate) fn install_command(path: &Path, program: &str) {
          case \" $* \" in *' {creates_key} '*) set -- \"$@\" --key-type p256 ;; esac\n\
          exec -a \"$0\" {program} \"$@\"\n"
     );
-    test_support::script::install(path, 0o755, &text);
+    bed::script::install(path, 0o755, &text);
 }
 
 /// A simulated host.

@@ -171,7 +171,7 @@ fn c_server_starts_on_our_database() {
     let Some(host) = enrolled() else {
         return;
     };
-    if test_support::skip::without(&["corosync-qnetd", "corosync-qnetd-tool"]) {
+    if bed::skip::without(&["corosync-qnetd", "corosync-qnetd-tool"]) {
         return;
     }
     let server = format!(

@@ -3,11 +3,11 @@
 use crate::arbiter::{Arbiter, join, pause};
 use crate::daemons::{CONF, Daemons, assert_connected};
 use crate::host::{Host, OURS};
+use bed::servers::CServer;
 use qdevice_admin::{NodeCertificates, read_token};
 use qdevice_pki::certs::{CLUSTER_NICKNAME, Identity, Side};
 use std::fs;
 use std::os::unix::fs::{MetadataExt as _, chown};
-use test_support::servers::CServer;
 
 const NOBODY: u32 = 65534;
 

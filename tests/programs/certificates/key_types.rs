@@ -4,8 +4,8 @@ use crate::arbiter::{Arbiter, assert_accepted, join};
 use crate::daemons::{CONF, Daemons, assert_connected};
 use crate::host::{AUTHORITY, BUNDLE, Host, NODE_DB, OURS, REQUEST, SCRIPTS, SERVER_DB, signed};
 use crate::several_cas::{add_with_certutil, listed, start};
+use bed::skip;
 use std::fs;
-use test_support::skip;
 
 /// Returns the type and the size of each key in the node's database, beginning with that of the CA.
 fn keys_of_node(host: &Host) -> Vec<String> {

@@ -3,6 +3,7 @@
 use crate::arbiter::{Arbiter, pause};
 use crate::host::{Host, OURS};
 use crate::settings::{FILE, with_backup_of, with_hooks};
+use bed::servers::ours;
 use libqdevice::base::{Millis, NodeId, RingId, Time};
 use libqdevice::report::Moment;
 use libqdevice::wire::{Init, Message, PreInit};
@@ -11,7 +12,6 @@ use serde_json::{Value, json};
 use std::fs;
 use std::io::Write as _;
 use std::net::TcpStream;
-use test_support::servers::ours;
 
 const HEALTH: &str = "lib/corosync-qnetd/state.health";
 

@@ -2,8 +2,8 @@
 
 use crate::arbiter::{Arbiter, join};
 use crate::host::{Host, NODE_DB, OURS, REQUEST, SERVER_DB, enrolled, signed};
+use bed::schema::Schema;
 use serde_json::Value;
-use test_support::schema::Schema;
 
 fn json(text: &str) -> Value {
     serde_json::from_str(text).unwrap()

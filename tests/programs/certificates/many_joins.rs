@@ -2,6 +2,7 @@
 
 use crate::arbiter::{Arbiter, join, pause};
 use crate::host::{Host, OURS};
+use bed::servers::{ours, write_clean_state};
 use libqdevice::base::{NodeId, NodeList, RingId, Vote};
 use libqdevice::wire::{
     Deframer, Init, JoinMessage, Message, NodeListKind, NodeListReport, Plain, PreInit,
@@ -11,7 +12,6 @@ use std::io::{Read as _, Write as _};
 use std::net::{SocketAddr, TcpStream};
 use std::thread::{self, ScopedJoinHandle};
 use std::time::Duration;
-use test_support::servers::{ours, write_clean_state};
 
 #[test]
 fn concurrent_nodes_cannot_exceed_uses() {

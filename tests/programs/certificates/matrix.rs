@@ -1,13 +1,13 @@
 //! Runs all four pairings of our daemons and the C daemons on the databases in
-//! `tests/data/certificates.txt`.
+//! `tests/programs/certificates/matrix.txt`.
 
 use crate::daemons::CONF;
 use crate::host::Host;
+use bed::{servers, skip};
 use serde_json::Value;
 use std::{env, fs, thread};
-use test_support::{servers, skip};
 
-const LINES: &str = include_str!("../../../tests/data/certificates.txt");
+const LINES: &str = include_str!("matrix.txt");
 const SCRIPT: &str = include_str!("matrix.sh");
 
 /// A line of the table.

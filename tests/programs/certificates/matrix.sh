@@ -1,7 +1,7 @@
 #!/bin/bash
-# Creates the databases for one line of tests/data/certificates.txt with NSS's certutil, and runs
-# the four pairings on them. It must run in namespaces of its own. Arguments: the directory of our
-# programs, and the commands of the line.
+# Creates the databases for one line of tests/programs/certificates/matrix.txt with NSS's certutil,
+# and runs the four pairings on them. It must run in namespaces of its own. Arguments: the directory
+# of our programs, and the commands of the line.
 # shellcheck disable=SC2119,SC2120 # The lines of the table pass the arguments.
 set -eu
 ours=$1

@@ -2,12 +2,12 @@
 
 use crate::arbiter::{Arbiter, assert_accepted, join};
 use crate::host::{Host, OURS, SERVER_DB};
+use bed::daemon::Daemon;
+use bed::servers::{free_address, ours};
 use qdevice_pki::certs::random;
 use std::fs;
 use std::process::Stdio;
 use std::time::{Duration, UNIX_EPOCH};
-use test_support::daemon::Daemon;
-use test_support::servers::{free_address, ours};
 
 const FILE: &str = "/etc/corosync/arbiter.tar";
 

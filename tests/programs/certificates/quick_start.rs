@@ -49,7 +49,7 @@ impl Fleet {
         }
         let ssh = SSH.replace("$INSIDE", INSIDE);
         for (name, text) in [("ssh", &*ssh), ("scp", SCP)] {
-            test_support::script::install(&fleet.root.join(name), 0o755, text);
+            bed::script::install(&fleet.root.join(name), 0o755, text);
         }
         let command = fleet.root.join("corosync-qnetd-certutil");
         if server == SCRIPTS {

@@ -39,7 +39,7 @@ fn run_as_printed(host: &Host, command: &str) -> String {
     if !dir.exists() {
         fs::create_dir(&dir).unwrap();
         for (name, text) in [("ssh", SSH), ("scp", SCP)] {
-            test_support::script::install(&dir.join(name), 0o755, text);
+            bed::script::install(&dir.join(name), 0o755, text);
         }
         install_command(&dir.join("corosync-qnetd-certutil"), OURS.server);
         install_command(&dir.join("corosync-qdevice-net-certutil"), OURS.node);

@@ -3,11 +3,11 @@
 
 use crate::arbiter::Arbiter;
 use crate::host::{Host, OURS, RunResult, SERVER_DB};
+use bed::servers::ours;
+use bed::skip;
 use std::fs;
 use std::os::unix::fs::{PermissionsExt as _, chown};
 use std::path::Path;
-use test_support::servers::ours;
-use test_support::skip;
 
 /// Returns every such command, for an arbiter whose cluster `c` has joined with a token. The last
 /// one stops the arbiter.

@@ -1,9 +1,9 @@
 //! The settings in a backup: options, hooks and mail settings.
 
 use crate::host::{Host, OURS, tool};
+use bed::daemon::Daemon;
+use bed::servers::{free_address, ours};
 use std::fs;
-use test_support::daemon::Daemon;
-use test_support::servers::{free_address, ours};
 
 pub(crate) const FILE: &str = "/etc/corosync/arbiter.tar";
 pub(crate) const HOOKS: &str = "/etc/corosync/qnetd/hooks.d";

@@ -3,9 +3,9 @@
 use crate::arbiter::{Arbiter, assert_accepted, join};
 use crate::daemons::{Daemons, assert_connected_with, enrolled};
 use crate::host::{Host, OURS, REQUEST, SCRIPTS, SERVER_DB, signed};
+use bed::servers::ours;
 use qdevice_pki::certs::Offer;
 use std::{fs, io};
-use test_support::servers::ours;
 
 /// Adds `NAME CA` and `NAME Cert` with NSS's certutil, as the C script of 3.0.5 does for `-I`.
 pub(crate) fn add_with_certutil(host: &Host, name: &str, key: &str) {

@@ -99,7 +99,7 @@ fn concurrent_writes_keep_all_keys() {
         writers.join().unwrap()
     });
     assert_eq!(count_successes(&answers), RUNS, "{answers:?}");
-    if !test_support::skip::without(&["certutil"]) {
+    if !bed::skip::without(&["certutil"]) {
         let keys = host.run_ok("certutil", &["-K", "-d", NODE_DB]);
         assert_eq!(keys.matches("(orphan)").count(), RUNS, "{keys}");
     }

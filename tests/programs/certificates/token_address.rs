@@ -2,7 +2,7 @@
 //! its own.
 
 use crate::host::{Host, OURS};
-use test_support::servers::ours;
+use bed::servers::ours;
 
 const IPV4: &str = "ip address add 10.9.0.1/24 dev one";
 const IPV6: &str = "ip address add fd00::1/64 dev one nodad";

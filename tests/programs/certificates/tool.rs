@@ -2,9 +2,9 @@
 
 use crate::arbiter::{Arbiter, join};
 use crate::host::{Host, OURS, RunResult};
+use bed::servers::ours;
+use bed::skip;
 use std::fs;
-use test_support::servers::ours;
-use test_support::skip;
 
 fn tool(host: &Host, line: &str) -> RunResult {
     let words: Vec<&str> = line.split(' ').collect();

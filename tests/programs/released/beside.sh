@@ -4,8 +4,8 @@
 # tests/older_programs.rs.
 set -eu
 unset CDPATH
-cd "$(dirname "$0")/../.."
-RELEASE_PROGRAMS=$(tests/released/build.sh "$1" --package e2e)
+cd "$(dirname "$0")/../../.."
+RELEASE_PROGRAMS=$(tests/programs/released/build.sh "$1" --package e2e)
 export RELEASE="$1" RELEASE_PROGRAMS
 cargo xtask build
 cargo test --locked --workspace --all-features --test older_programs -- --ignored "${2:-beside}"

@@ -3,7 +3,7 @@
 # before. Prints the directory with its programs.
 set -eu
 unset CDPATH
-cd "$(dirname "$0")/../.."
+cd "$(dirname "$0")/../../.."
 release=$(git rev-parse --short=8 "$1^{commit}")
 shift
 cache=$PWD/target/released

@@ -3,7 +3,7 @@
 # for a difference that has no reason. comparison/README.md explains it.
 set -eu
 unset CDPATH
-root=$(cd "$(dirname "$0")/../.." && pwd)
+root=$(cd "$(dirname "$0")/../../.." && pwd)
 plugin=dist/check_corosync_qdevice
 results=${RESULTS:-$root/target/compared}
 mkdir -p "$results"
@@ -34,7 +34,7 @@ observe() {
     elif [ -d "$release" ]; then
         programs=$(realpath "$release")
     else
-        programs=$("$root/tests/released/build.sh" "$release" --bins)
+        programs=$("$root/tests/programs/released/build.sh" "$release" --bins)
     fi
     rm -rf "$observations"
     mkdir "$observations"
@@ -49,9 +49,9 @@ observe() {
         "$observations" "$@" || [ $? = 1 ]
 }
 
-earlier=${1:-$("$root/tests/released/latest.sh")} later=${2:-today}
+earlier=${1:-$("$root/tests/programs/released/latest.sh")} later=${2:-today}
 shift $(($# < 2 ? $# : 2))
 observe earlier "$earlier" "$@"
 earlier=$observations
 observe later "$later" "$@"
-real_cluster compare --reasons tests/released/comparison/reasons.txt "$earlier" "$observations" "$@"
+real_cluster compare --reasons tests/programs/released/comparison/reasons.txt "$earlier" "$observations" "$@"

@@ -3,4 +3,4 @@
 # changelog.
 set -eu
 awk -F '|' '/^## Commits of the releases/ { found = 1 } found && $2 ~ /^ [0-9]/ { gsub(/ /, "", $3); print $3; exit }' \
-    "$(dirname "$0")/../../CHANGELOG.md" | grep .
+    "$(dirname "$0")/../../../CHANGELOG.md" | grep .

@@ -3,15 +3,15 @@
 set -eu
 unset CDPATH
 seconds=$1
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")"
 if ! cargo +nightly fuzz --version >/dev/null 2>&1; then
     echo "skip  fuzz: cargo-fuzz or the nightly toolchain is not installed"
     exit 0
 fi
 status=0
-for file in fuzz/fuzz_targets/*.rs; do
+for file in fuzz_targets/*.rs; do
     target=$(basename "$file" .rs)
-    mkdir -p "fuzz/corpus/$target"
-    cargo +nightly fuzz run "$target" "fuzz/corpus/$target" "fuzz/seeds/$target" -- -max_total_time="$seconds" || status=1
+    mkdir -p "corpus/$target"
+    cargo +nightly fuzz run --fuzz-dir "$PWD" "$target" "corpus/$target" "seeds/$target" -- -max_total_time="$seconds" || status=1
 done
 exit $status

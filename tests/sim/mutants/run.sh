@@ -4,7 +4,7 @@
 # The arguments go to cargo-mutants, for example "--shard 0/6" or "--in-diff FILE".
 set -eu
 unset CDPATH
-cd "$(dirname "$0")/../.."
+cd "$(dirname "$0")/../../.."
 export LC_ALL=C
 results=target/mutants.out
 
@@ -32,9 +32,9 @@ fi
 # Line numbers change with every edit. So a name is listed as often as mutants with that name
 # survive.
 sed -E 's#^(libqdevice|crates/pki)/src/##; s/:[0-9]+:[0-9]+:/:/' "$results/missed.txt" | sort >"$results/names.txt"
-sort tests/mutants/survivors.txt | comm -13 - "$results/names.txt" >"$results/unlisted.txt"
+sort tests/sim/mutants/survivors.txt | comm -13 - "$results/names.txt" >"$results/unlisted.txt"
 if [ -s "$results/unlisted.txt" ]; then
-    echo "No test notices these mutants. Fix: add a test, delete the code, or give a reason in tests/mutants/survivors.txt" >&2
+    echo "No test notices these mutants. Fix: add a test, delete the code, or give a reason in tests/sim/mutants/survivors.txt" >&2
     cat "$results/unlisted.txt" >&2
     exit 1
 fi

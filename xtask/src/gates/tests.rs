@@ -4,10 +4,10 @@
 use super::{OF_BUILDS, OF_SOURCES};
 use crate::run::Outcome;
 use crate::{circles, files, version};
+use bed::skip;
 use std::fs;
 use std::path::Path;
 use tempfile::TempDir;
-use test_support::skip;
 
 /// A small repository and the gate that checks it.
 struct Trial {

@@ -381,7 +381,8 @@ mod tests {
 
     #[test]
     fn finds_cut_in_backup_without_checksums() {
-        let released = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/released/files");
+        let released =
+            Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/programs/released/files");
         for release in ["018da59", "d4d93e5"] {
             let archive = std::fs::read(released.join(release).join(SOURCE)).unwrap();
             assert!(read(SOURCE.as_ref(), &archive).is_ok());

@@ -149,12 +149,12 @@ mod tests {
     #[test]
     fn lists_hooks_that_run_and_others() {
         // Root must own the hooks.
-        if test_support::skip::without_root() {
+        if bed::skip::without_root() {
             return;
         }
         let dir = tempfile::tempdir().unwrap();
         for (name, mode) in [("mail", 0o755), ("mail.bak", 0o755), ("open", 0o777)] {
-            test_support::script::install(&dir.path().join(name), mode, "#!/bin/sh\n");
+            bed::script::install(&dir.path().join(name), mode, "#!/bin/sh\n");
         }
         let found = describe_hooks(dir.path(), "tool", || None, || false);
         let texts: Vec<&str> = found.iter().map(|finding| &*finding.text).collect();
@@ -165,7 +165,7 @@ mod tests {
         assert!(runs.ends_with("/mail is installed"), "{runs}");
         assert!(skipped.contains("/mail.bak: its name"), "{skipped}");
         assert_eq!(found[0].code, Code::HookRefused);
-        test_support::script::apply(found[0].remedy.as_deref());
+        bed::script::apply(found[0].remedy.as_deref());
         let codes: Vec<Code> = describe_hooks(dir.path(), "tool", || None, || false)
             .iter()
             .map(|one| one.code)
@@ -175,12 +175,12 @@ mod tests {
 
     #[test]
     fn mail_hook_without_mail_server_is_a_warning() {
-        if test_support::skip::without_root() {
+        if bed::skip::without_root() {
             return;
         }
         let dir = tempfile::tempdir().unwrap();
         let hook = include_str!("../../../../dist/mail-hook");
-        test_support::script::install(&dir.path().join("mail"), 0o755, hook);
+        bed::script::install(&dir.path().join("mail"), 0o755, hook);
         let code = |has_server| describe_hooks(dir.path(), "tool", || None, || has_server)[0].code;
         assert_eq!([code(false), code(true)], [Code::HookFailed, Code::Passed]);
     }
@@ -193,11 +193,11 @@ mod tests {
             ["corosync-qnetd-tool", "corosync-qdevice-tool"]
                 .map(|tool| has_mail_server(tool, path, port))
         };
-        let refusing = test_support::refusing::RefusingPort::reserve();
+        let refusing = bed::refusing::RefusingPort::reserve();
         let server = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         assert_eq!(can_send(refusing.address().port()), [false, false]);
         assert_eq!(can_send(server.local_addr().unwrap().port()), [true, false]);
-        test_support::script::install(&dir.path().join("sendmail"), 0o755, "#!/bin/sh\n");
+        bed::script::install(&dir.path().join("sendmail"), 0o755, "#!/bin/sh\n");
         assert_eq!(can_send(refusing.address().port()), [true, true]);
     }
 }

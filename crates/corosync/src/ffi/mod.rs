@@ -148,7 +148,7 @@ mod tests {
         // SAFETY: the library only contains tables.
         let library = match unsafe { libloading::Library::new("libcorosync_common.so.4") } {
             Ok(library) => library,
-            Err(error) => return test_support::skip::because(error),
+            Err(error) => return bed::skip::because(error),
         };
         // SAFETY: `const char *cs_strerror(cs_error_t)` of corotypes.h.
         let cs_strerror = unsafe {

@@ -314,7 +314,7 @@ mod tests {
             let own = load(dir).unwrap().own.unwrap();
             assert!(own.key.public_eq(&credential.key));
         };
-        if test_support::skip::without_root() {
+        if bed::skip::without_root() {
             return;
         }
         assert!(as_nobody(read));

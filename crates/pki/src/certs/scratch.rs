@@ -23,7 +23,7 @@ impl Scratch {
         match Database::create(&scratch) {
             Ok(_) => Some(scratch),
             Err(missing @ super::CertError::NoLibrary { .. }) => {
-                test_support::skip::because(missing);
+                bed::skip::because(missing);
                 None
             }
             Err(error) => panic!("{error}"),

@@ -1,6 +1,7 @@
 //! The rules that decide which clients may use the name of a cluster.
 //!
-//! docs/reference/cluster-names.md explains them, and tests/data/admission.txt tests them.
+//! docs/reference/cluster-names.md explains them, and libqdevice/src/server/tests/admission.txt
+//! tests them.
 
 use crate::server::Refusal;
 

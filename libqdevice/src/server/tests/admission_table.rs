@@ -1,11 +1,11 @@
-//! Runs tests/data/admission.txt, which explains its own format.
+//! Runs libqdevice/src/server/tests/admission.txt, which explains its own format.
 
 use super::clients::{Client, ON, Program, restart, server};
 use super::*;
 use crate::server::{Cause, Refusal};
 use std::collections::{BTreeMap, VecDeque};
 
-const TABLE: &str = include_str!("../../../../tests/data/admission.txt");
+const TABLE: &str = include_str!("admission.txt");
 
 #[test]
 fn every_line_has_its_result() {

@@ -7,6 +7,7 @@ mod verdicts;
 use super::situation::{Machine, Network};
 use super::*;
 use crate::site::{Conf, Corosync, Daemon, Fencing, Pacemaker, Process, Sbd, SbdFiles, Site};
+use bed::refusing::RefusingPort;
 use libqdevice::base::{NodeId, NodeState};
 use libqdevice::client::QdeviceSettings;
 use libqdevice::report::{ConnectionState, Heading, Moment, QuorumView};
@@ -19,7 +20,6 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::io::ErrorKind;
 use std::net::TcpListener;
-use test_support::refusing::RefusingPort;
 
 /// Returns the situation of a site on a machine that starts corosync at boot, before any test
 /// connection.

@@ -166,4 +166,4 @@ fn cpu_time(process: u32) -> Option<f64> {
 }
 
 /// The stand-in with which the scenarios let the tools start and stop services.
-const SYSTEMCTL: &str = include_str!("../../../tests/real-cluster/src/scenario/steps/systemctl");
+const SYSTEMCTL: &str = include_str!("../../../cluster/src/scenario/steps/systemctl");

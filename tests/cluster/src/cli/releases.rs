@@ -1,4 +1,4 @@
-//! The commands `observe` and `compare`, which `tests/released/compare.sh` uses.
+//! The commands `observe` and `compare`, which `tests/programs/released/compare.sh` uses.
 
 use super::{count, number, programs, verdict};
 use anyhow::{Context as _, Result, ensure};

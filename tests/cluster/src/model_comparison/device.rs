@@ -6,6 +6,7 @@ use crate::host::Host;
 use crate::interrupt;
 use crate::process::{self, SHORT_TIMEOUT};
 use anyhow::{Context as _, Result, ensure};
+use bed::process::Process;
 use libqdevice::base::{NodeId, NodeState, Quorate, RingId};
 use libqdevice::client::CmapValue;
 use qdevice_corosync::Event;
@@ -15,7 +16,6 @@ use std::ffi::CStr;
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::path::Path;
 use std::process::{ChildStdout, Stdio};
-use test_support::process::Process;
 use votequorum::{Call, Info, Notification, Shown};
 
 const NAME: &CStr = c"Qdevice";

@@ -9,12 +9,12 @@ use crate::interrupt;
 use crate::network::Network;
 use crate::process::SHORT_TIMEOUT;
 use anyhow::{Context as _, Result, bail};
+use bed::corosync::PRIORITY;
 use libqdevice::base::NodeId;
 use std::collections::BTreeMap;
 use std::fmt::{self, Write as _};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
-use test_support::corosync::PRIORITY;
 use votequorum::{Comparison, Conf, Observation, Step, TieBreaker};
 
 /// `totem.token`, in milliseconds.

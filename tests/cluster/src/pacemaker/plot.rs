@@ -170,7 +170,7 @@ const C_COLOR: &str = "#b35900";
 mod tests {
     #[test]
     fn plot_in_the_manual_shows_the_recorded_runs() {
-        let record = include_str!("../../../data/outages/runs.jsonl");
+        let record = include_str!("../../outages.jsonl");
         assert_eq!(
             super::svg(record).unwrap(),
             include_str!("../../../../docs/reference/timing/failover.svg")

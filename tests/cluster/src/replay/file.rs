@@ -2,11 +2,11 @@
 
 use crate::arbiters::addresses;
 use crate::conf::{CLUSTER, LOG, address_of};
+use bed::corosync::{ENCRYPTION, PRIORITY};
 use libqdevice::base::NodeId;
 use libqdevice::client::{CmapSnapshot, CmapValue};
 use sim::{Plan, RENAMED};
 use std::fmt::{self, Display, Formatter};
-use test_support::corosync::{ENCRYPTION, PRIORITY};
 use votequorum::Conf;
 
 /// File whose existence lets the heuristics of a node fail.

@@ -35,7 +35,7 @@ const SOURCE: &[(&str, &str)] = &[
     // The tools and daemons of each release, mixed with today's.
     (
         "releases-programs",
-        "for it in tests/released/reports/*; do tests/released/beside.sh ${it##*/}; done",
+        "for it in tests/programs/released/reports/*; do tests/programs/released/beside.sh ${it##*/}; done",
     ),
     (
         "advisories",
@@ -67,11 +67,11 @@ const SOURCE: &[(&str, &str)] = &[
 const COMPARE: &[(&str, &str)] = &[
     (
         "latest-release",
-        r#"JOBS=9 RESULTS="$TEST_LOGS/compared" tests/released/compare.sh "$(tests/released/latest.sh)" "$PROGRAMS""#,
+        r#"JOBS=9 RESULTS="$TEST_LOGS/compared" tests/programs/released/compare.sh "$(tests/programs/released/latest.sh)" "$PROGRAMS""#,
     ),
     (
         "rolling-update",
-        r#"RELEASE_PROGRAMS=$(tests/released/build.sh "$(tests/released/latest.sh)" --bins) \
+        r#"RELEASE_PROGRAMS=$(tests/programs/released/build.sh "$(tests/programs/released/latest.sh)" --bins) \
             "$BUILT/real-cluster" run --exact --scenario ring-update --pairing ours-ours --programs "$PROGRAMS" --keep "$TEST_LOGS""#,
     ),
     // Outages of 1 to 15 s under Pacemaker. One that looks worse than with C gets up to ten runs on
@@ -118,12 +118,12 @@ const SEARCH: &[(&str, &str)] = &[
     // Histories of faults and planned work in which an alarm is missing, a mail is false, or there
     // are too many.
     ("alarms", "HEALTH_SEEDS=$SEED..$(($SEED + 500)) cargo xtask test --lib -- health::tests::histories"),
-    // Another version may create other mutants than those in tests/mutants/survivors.txt.
+    // Another version may create other mutants than those in tests/sim/mutants/survivors.txt.
     ("mutants", "cargo mutants --version || cargo install --locked cargo-mutants@27.1.0
-        tests/mutants/run.sh --re '^libqdevice/src/[a-z]*/guard/' --sharding round-robin --shard $(($SEED % 150))/150"),
+        tests/sim/mutants/run.sh --re '^libqdevice/src/[a-z]*/guard/' --sharding round-robin --shard $(($SEED % 150))/150"),
     ("fuzz", "rustup run nightly rustc --version || rustup toolchain install nightly --profile minimal --no-self-update
         cargo fuzz --version || cargo install --locked cargo-fuzz
-        fuzz/all.sh 20"),
+        tests/protocol/fuzz/all.sh 20"),
     ("differential", r#"COROSYNC_QNETD="$PROGRAMS/corosync-qnetd" "$BUILT/differential" --algorithm all --seeds $SEED..$(($SEED + 200))"#),
     // Certificate programs that are killed at random moments. A failure depends on timing, so it
     // has no seed.

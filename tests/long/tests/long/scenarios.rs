@@ -1,11 +1,11 @@
 //! One test for each run of a scenario on real corosync, named `STAGE::SUITE::SCENARIO::PAIRING`.
 
 use crate::test::{Stage, Test};
+use bed::servers::build_directory;
 use libtest_mimic::Arguments;
 use real_cluster::program::{Pairing, Programs};
 use real_cluster::scenario;
 use real_cluster::suite::Suite;
-use test_support::servers::build_directory;
 
 /// Returns the tests that match the filter in `arguments`, which saves the dry runs of the others.
 pub(crate) fn all(arguments: &Arguments) -> Vec<Test> {

@@ -1,6 +1,7 @@
 //! Runs a shell command as a test, keeps its logs, and cleans up if it is terminated.
 
 use anyhow::{Result, ensure};
+use bed::{servers, skip};
 use libtest_mimic::{Completion, Trial};
 use real_cluster::clock::Moment;
 use real_cluster::{cleanup, interrupt, process};
@@ -10,7 +11,6 @@ use std::hash::{BuildHasher as _, RandomState};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::Duration;
-use test_support::{servers, skip};
 
 /// Variables with which a command would test less, or other programs. Only the command itself may
 /// set them.

@@ -28,7 +28,7 @@ fn testbed() -> Testbed {
 
 fn run(program: &str, args: &[&OsStr]) -> Option<Output> {
     let run = || Command::new(program).args(args).output().unwrap();
-    (!test_support::skip::without(&[program])).then(run)
+    (!bed::skip::without(&[program])).then(run)
 }
 
 /// Returns the stdout of a tool. Panics if the tool fails.

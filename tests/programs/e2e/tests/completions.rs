@@ -21,14 +21,14 @@ impl Tool {
         let tool = dir.path().join("corosync-qnetd-tool");
         let log = dir.path().join("calls");
         let text = format!("#!/bin/sh\necho \"$@\" >> {}\n{line}\n", log.display());
-        test_support::script::install(&tool, 0o755, &text);
+        bed::script::install(&tool, 0o755, &text);
         Self(dir)
     }
 
     /// Runs a script in a shell and returns its stdout. `None` if the shell is not installed.
     fn in_shell(&self, shell: &[&str], script: &str) -> Option<String> {
         let path = std::env::var("PATH").unwrap();
-        if test_support::skip::without(&shell[..1]) {
+        if bed::skip::without(&shell[..1]) {
             return None;
         }
         // A shell that waits for more input must not block the tests.
@@ -83,7 +83,7 @@ impl Tool {
 }
 
 fn file(name: &str) -> String {
-    let completions = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../completions");
+    let completions = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../completions");
     completions
         .join(name)
         .canonicalize()

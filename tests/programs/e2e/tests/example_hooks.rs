@@ -17,7 +17,7 @@ impl TestPrograms {
             "#!/bin/sh\nprintf '%s\\n' \"$@\" \"$DBUS_SESSION_BUS_ADDRESS\" > '{}'\n",
             log.display()
         );
-        test_support::script::install(&folder.path().join("notify-send"), 0o755, &text);
+        bed::script::install(&folder.path().join("notify-send"), 0o755, &text);
         Self(folder)
     }
 
@@ -27,7 +27,7 @@ impl TestPrograms {
         let log = self.0.path().join("said");
         // The file does not exist before the first call.
         let _ = fs::remove_file(&log);
-        let examples = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../examples/hooks");
+        let examples = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../examples/hooks");
         let ended = Command::new(examples.join(example))
             .env_clear()
             .env("PATH", format!("{}:/usr/bin:/bin", self.0.path().display()))

@@ -21,7 +21,7 @@ fn with_each_arbiter(test: fn(Testbed)) {
     test(testbed(ours));
     match upstream_arbiter() {
         Some(path) => test(testbed(vec![path])),
-        None => test_support::skip::because("corosync-qnetd is not installed"),
+        None => bed::skip::because("corosync-qnetd is not installed"),
     }
 }
 

@@ -2,14 +2,14 @@
 
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
+use bed::schema::Schema;
+use bed::{script, skip};
 use e2e::stage::{Programs, Testbed};
 use serde_json::Value;
 use std::fs::{self, Permissions};
 use std::os::unix::fs::{PermissionsExt as _, symlink};
 use std::path::Path;
 use std::process::Command;
-use test_support::schema::Schema;
-use test_support::{script, skip};
 
 const ALL: &str = env!("CARGO_BIN_EXE_loopback-demo");
 

@@ -200,7 +200,7 @@ struct Journal {
 impl Journal {
     /// Creates the socket. Skips the test and returns `None` if namespaces are not available.
     fn new() -> Option<Self> {
-        if test_support::skip::without_namespaces() {
+        if bed::skip::without_namespaces() {
             return None;
         }
         let dir = tempfile::tempdir().unwrap();

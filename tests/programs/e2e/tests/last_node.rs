@@ -3,6 +3,7 @@
 
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
+use bed::namespaces::{IsolatedTest, empty};
 use e2e::authority::{TLS, new_authority};
 use e2e::stage::{LEFT, Programs, Signal, TOGETHER, Testbed};
 use libqdevice::base::{Millis, RingId};
@@ -12,7 +13,6 @@ use std::net::UdpSocket;
 use std::path::PathBuf;
 use std::process::Command;
 use std::time::Duration;
-use test_support::namespaces::{IsolatedTest, empty};
 
 #[test]
 fn dead_name_server_leaves_last_address() {

@@ -2,10 +2,10 @@
 
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
+use bed::bus::top;
+use bed::namespaces::IsolatedTest;
 use std::fs;
 use std::process::Command;
-use test_support::bus::top;
-use test_support::namespaces::IsolatedTest;
 
 const OLD: &str = "/etc/corosync/qdevice/hooks.d";
 const NEW: &str = "/etc/corosync/qdevice-hooks.d";

@@ -1,13 +1,13 @@
 //! Names in the tables that the programs are made from.
 
 use crate::Names;
+use bed::bus::{actions, top};
 use libqdevice::client::QdeviceSettings;
 use libqdevice::server::QnetdSettings;
 use libqdevice::settings::Settings;
 use qdevice_pki::certs::KeyKind;
 use qdevice_system::ipc::{QdeviceRequest, QnetdRequest};
 use std::path::Path;
-use test_support::bus::{actions, top};
 
 pub(crate) fn names() -> Names {
     let mut names = options();

@@ -3,6 +3,9 @@
 
 use crate::Names;
 use anyhow::{Context, Result, bail, ensure};
+use bed::bus::Bus;
+use bed::namespaces::empty;
+use bed::{script, skip};
 use e2e::stage::{Programs, TOGETHER, Testbed};
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
 use serde_json::Value;
@@ -15,9 +18,6 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::thread;
 use std::time::Duration;
-use test_support::bus::Bus;
-use test_support::namespaces::empty;
-use test_support::{script, skip};
 
 /// Kinds of names that need root, because the daemons run in their own namespaces.
 pub(crate) const KINDS: [&str; 4] = ["dbus", "hook", "journal", "watch"];

@@ -1,8 +1,8 @@
 //! Reports with every field and word that docs/json-schema.json describes.
 
 use anyhow::{Context, Result};
+use bed::bus::top;
 use serde_json::{Map, Value, json};
-use test_support::bus::top;
 
 /// Text of fields that may contain any text.
 pub(crate) const TEXT: &str = "text";

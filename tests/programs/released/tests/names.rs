@@ -37,9 +37,7 @@ fn comparison_finds_missing_names() {
 
 #[test]
 fn snapshot_has_only_names_of_today() {
-    if test_support::skip::without_namespaces()
-        || test_support::skip::without(&["dbus-daemon", "busctl", "ip"])
-    {
+    if bed::skip::without_namespaces() || bed::skip::without(&["dbus-daemon", "busctl", "ip"]) {
         return;
     }
     let folder = tempfile::tempdir().unwrap();

@@ -5,6 +5,7 @@
 
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
+use bed::schema::Schema;
 use e2e::stage::{Programs, Signal, Testbed};
 use libqdevice::base::Millis;
 use libqdevice::report::DeviceReport;
@@ -17,7 +18,6 @@ use std::os::unix::net::UnixListener;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::{env, fs, thread};
-use test_support::schema::Schema;
 
 /// Replies of a daemon by request.
 type Replies = BTreeMap<String, String>;

@@ -3,6 +3,7 @@
 
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
+use bed::namespaces::{IsolatedTest, empty};
 use corosync_net_certutil::{qdevice_net_certutil, qnetd_certutil};
 use e2e::stage::{Programs, Testbed};
 use libqdevice::base::{ClusterName, NodeId, NodeList, RingId, Time, Vote};
@@ -27,7 +28,6 @@ use std::fmt::Debug;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use test_support::namespaces::{IsolatedTest, empty};
 
 const RELEASES: [&str; 14] = [
     "73f043d", "018da59", "d4d93e5", "a94682bf", "ad34e399", "bb01112e", "a4aa5cca", "45ca95d3",

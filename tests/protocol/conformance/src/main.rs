@@ -1,13 +1,13 @@
 //! `conformance`: runs the protocol test cases against a server and prints the results.
 
 use anyhow::Context as _;
+use bed::daemon::Server;
+use bed::servers::Release;
 use clap::{Arg, ArgAction, ArgMatches, Command};
 use conformance::{Case, Dialect, cases, run};
 use std::net::{SocketAddr, ToSocketAddrs as _};
 use std::path::Path;
 use std::process::ExitCode;
-use test_support::daemon::Server;
-use test_support::servers::Release;
 
 fn main() -> ExitCode {
     match run_command(&command().get_matches()) {
@@ -56,7 +56,7 @@ fn command() -> Command {
         )
         .arg(flag(
             "trace",
-            "Print the messages in the format of tests/data/vectors",
+            "Print the messages in the format of libqdevice/tests/vectors",
         ))
         .arg(flag("list", "List the cases without running them"))
 }

@@ -3,13 +3,13 @@
 //! `ffsplit.rs` adds steps for whole clusters.
 
 use crate::ffsplit::PeerState;
+use bed::servers::Release;
 use libqdevice::base::{ClusterName, NodeId, RingId, TlsSupport};
 use libqdevice::wire::{
     Echo, Init, InitReply, Message, MsgType, OptType, PreInit, PreInitReply, ServerError,
 };
 use std::collections::BTreeMap;
 use std::time::Duration;
-use test_support::servers::Release;
 
 /// Server implementation under test. The expected replies depend on it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -1,4 +1,4 @@
-//! Plays the decision tables of `tests/data/decisions` to real servers.
+//! Plays the decision tables of `libqdevice/tests/decisions` to real servers.
 //!
 //! Tables about a handover are left out. They depend on times, and the C server hands a vote over
 //! at once.
@@ -11,9 +11,9 @@ use libqdevice::wire::{Init, Message, Plain};
 use std::collections::BTreeSet;
 
 const TABLES: [&str; 3] = [
-    include_str!("../../data/decisions/ffsplit-choice.txt"),
-    include_str!("../../data/decisions/ffsplit-reports.txt"),
-    include_str!("../../data/decisions/ffsplit-rounds.txt"),
+    include_str!("../../../../libqdevice/tests/decisions/ffsplit-choice.txt"),
+    include_str!("../../../../libqdevice/tests/decisions/ffsplit-reports.txt"),
+    include_str!("../../../../libqdevice/tests/decisions/ffsplit-rounds.txt"),
 ];
 
 /// A case of a decision table.

@@ -1,9 +1,9 @@
 //! Runs all cases against our server and, if installed, the C server.
 
+use bed::daemon::Server;
+use bed::servers::{self, CServer};
 use conformance::{Case, Dialect, cases, run, table_cases};
 use std::path::Path;
-use test_support::daemon::Server;
-use test_support::servers::{self, CServer};
 
 /// Runs all cases. Returns the failures.
 fn failures(program: &Path, dialect: Dialect) -> Vec<String> {
@@ -59,8 +59,8 @@ fn failure(case: &Case, dialect: Dialect, server: &Server) -> Option<String> {
 
 /// Plays the decision tables. Returns the cases in which the server decides differently.
 ///
-/// The C server does not play the cases that are marked as "unlike C". `tests/differential` knows
-/// its decisions there.
+/// The C server does not play the cases that are marked as "unlike C".
+/// `tests/protocol/differential` knows its decisions there.
 fn wrong_decisions(program: &Path, dialect: Dialect) -> Vec<String> {
     let mut server = Server::start(program, dialect.options()).expect("the server starts");
     let address = server.address();

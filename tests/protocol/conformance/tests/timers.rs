@@ -1,12 +1,12 @@
 //! Compares the timers of our server with those of the C server.
 
+use bed::daemon::Server;
+use bed::servers::{self, CServer};
 use libqdevice::base::{Algorithm, Millis, NodeId, NodeList, RingId, Vote};
 use libqdevice::wire::{Deframer, Init, Message, NodeListReport, Plain, PreInit, algorithm_number};
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
 use std::time::{Duration, Instant};
-use test_support::daemon::Server;
-use test_support::servers::{self, CServer};
 
 /// Allowed difference between the times measured with both servers.
 const TOLERANCE: Duration = Duration::from_millis(100);

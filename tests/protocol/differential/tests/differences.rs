@@ -22,7 +22,9 @@ fn rows() -> Vec<Vec<String>> {
 
 fn root() -> &'static Path {
     let here = Path::new(env!("CARGO_MANIFEST_DIR"));
-    here.ancestors().nth(2).expect("two folders below the top")
+    here.ancestors()
+        .nth(3)
+        .expect("three directories below the top")
 }
 
 #[test]

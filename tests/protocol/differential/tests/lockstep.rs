@@ -4,12 +4,12 @@
 //! To compare more seeds:
 //! `cargo run -p differential -- --algorithm all --seeds 0..2000 --malformed`.
 
+use bed::servers::{self, CServer};
 use differential::plan::{Malformed, ScenarioOptions, scenario};
 use differential::run::{Fault, Programs, ServerPool, Statistics, shrink};
 use differential::servers::{InjectedError, Program};
 use differential::trace::Scenario;
 use libqdevice::base::Algorithm;
-use test_support::servers::{self, CServer};
 
 /// Returns our server.
 fn ours() -> Program {

@@ -1,7 +1,7 @@
 //! Fuzz targets, one function each. They panic if a rule is broken.
 //!
-//! They are not in `fuzz/`, so that the stable toolchain can build them and a test can replay saved
-//! inputs. [`sim::invariants`] defines the rules for client and server.
+//! They are not in `../fuzz`, so that the stable toolchain can build them and a test can replay
+//! saved inputs. [`sim::invariants`] defines the rules for client and server.
 #![expect(
     clippy::wildcard_enum_match_arm,
     reason = "a test looks at a few messages of many"

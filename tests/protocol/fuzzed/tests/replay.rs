@@ -6,7 +6,7 @@ use std::path::Path;
 
 #[test]
 fn saved_inputs_pass() {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../fuzz");
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../fuzz");
     for (name, target) in TARGETS {
         let mut count = 0;
         for folder in ["seeds", "regressions"] {

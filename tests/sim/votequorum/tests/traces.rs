@@ -1,11 +1,11 @@
-//! Replays the traces of real corosync in `tests/data/votequorum`.
+//! Replays the traces of real corosync in `tests/sim/votequorum/traces`.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 use votequorum::replay;
 
 fn folder() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../data/votequorum")
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("traces")
 }
 
 #[test]

@@ -87,7 +87,8 @@ mod tests {
 
     #[test]
     fn reads_address_of_a67c8df8() {
-        let files = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/released/files");
+        let files =
+            Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/programs/released/files");
         let remembered = Remembered::read(&files.join("a67c8df8/server")).unwrap();
         let address = ("127.0.0.1".to_owned(), 5403);
         assert_eq!(remembered.of_cluster("new"), Some(address));

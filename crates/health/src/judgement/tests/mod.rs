@@ -1,5 +1,5 @@
 //! Cases that running daemons show only for a moment.
-//! `e2e/tests/monitoring/health.rs` has the others.
+//! `tests/programs/e2e/tests/monitoring/health.rs` has the others.
 
 mod links;
 

@@ -29,7 +29,7 @@ impl Folder {
         let path = self.hooks().join(name);
         let out = self.0.path().join("out").display().to_string();
         let script = script.replace("$OUT", &out);
-        test_support::script::install(&path, mode, &format!("#!/bin/sh\n{script}\n"));
+        bed::script::install(&path, mode, &format!("#!/bin/sh\n{script}\n"));
         path
     }
 
@@ -313,7 +313,7 @@ fn rejects_hooks_writable_by_others() {
 
 #[test]
 fn foreign_directory_matters_only_with_hooks() {
-    if test_support::skip::without_root() {
+    if bed::skip::without_root() {
         return;
     }
     let folder = Folder::new();

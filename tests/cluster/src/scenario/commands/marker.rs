@@ -53,8 +53,9 @@ pub(super) fn scenarios() -> Vec<Scenario> {
     scenarios
 }
 
-const MARKER: &str = include_str!("../../../../released/files/ad34e399/qdevice-joining");
-const CHANGE_MARKER: &str = include_str!("../../../../released/files/a4aa5cca/qdevice-joining");
+const MARKER: &str = include_str!("../../../../programs/released/files/ad34e399/qdevice-joining");
+const CHANGE_MARKER: &str =
+    include_str!("../../../../programs/released/files/a4aa5cca/qdevice-joining");
 const PLACE: &str = "/var/lib/corosync/qdevice-joining";
 const RECORD: &str = "/var/lib/corosync/qdevice-servers.json";
 /// The record of a node whose arbiter is the C program.

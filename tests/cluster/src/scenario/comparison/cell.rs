@@ -4,7 +4,7 @@ use super::task::{Machines, REJOIN, TASKS, Task};
 use crate::program::Side;
 use anyhow::{Context as _, Result, bail, ensure};
 
-const TABLE: &str = include_str!("../../../../released/comparison/cells.txt");
+const TABLE: &str = include_str!("../../../../programs/released/comparison/cells.txt");
 
 /// A line of the table.
 #[derive(Debug, Clone)]

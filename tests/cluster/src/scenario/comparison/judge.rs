@@ -273,7 +273,7 @@ mod tests {
 
     #[test]
     fn every_pattern_has_a_reason() {
-        let reasons = include_str!("../../../../released/comparison/reasons.txt");
+        let reasons = include_str!("../../../../programs/released/comparison/reasons.txt");
         entries(reasons, "any").unwrap();
         assert!(entries("  *", "old").is_err());
         assert!(entries("old: \n  *", "old").is_err());

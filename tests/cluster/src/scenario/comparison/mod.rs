@@ -1,5 +1,5 @@
-//! Compares the behaviour of two releases on real corosync. `tests/released/comparison/README.md`
-//! explains the use.
+//! Compares the behaviour of two releases on real corosync.
+//! `tests/programs/released/comparison/README.md` explains the use.
 //!
 //! ```text
 //! cell         the table: a situation and a task in each line

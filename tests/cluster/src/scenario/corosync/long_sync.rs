@@ -10,10 +10,10 @@ use crate::quorum_status::Flag;
 use crate::scenario::steps::partitions::{split, wait_for_no_quorum};
 use crate::scenario::{Outcome, Scenario, Stage, only_ours};
 use anyhow::{Result, ensure};
+use bed::corosync::PRIORITY;
 use libqdevice::base::Algorithm;
 use libqdevice::vote::WaitForAll;
 use std::time::Duration;
-use test_support::corosync::PRIORITY;
 
 pub(super) fn scenarios() -> Vec<Scenario> {
     vec![

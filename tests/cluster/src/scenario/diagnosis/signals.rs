@@ -9,11 +9,11 @@ use crate::program::{Program, Side};
 use crate::scenario::steps::partitions::wait_for_winner;
 use crate::scenario::{Outcome, Scenario, Stage};
 use anyhow::{Context as _, Result, anyhow, ensure};
+use bed::bus::{Heard, documented, top};
+use bed::follower::Follower;
+use bed::schema::Schema;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
-use test_support::bus::{Heard, documented, top};
-use test_support::follower::Follower;
-use test_support::schema::Schema;
 
 const QNETD: &str = "org.corosync.Qnetd1";
 const QDEVICE: &str = "org.corosync.Qdevice1";
@@ -211,7 +211,7 @@ fn check_completeness(lines: &mut Follower<Value>, all: &[Heard]) -> Result<()> 
 fn check_authorization(
     cluster: &Cluster,
     bus: &BusWithPolkit,
-    bus_monitor: &mut test_support::bus::Monitor,
+    bus_monitor: &mut bed::bus::Monitor,
 ) -> Result<()> {
     let host = cluster.qnetd_host();
     let target = format!("--dest={QNETD}");

@@ -14,9 +14,9 @@ use crate::scenario::steps::partitions::{first_loss, split, wait_for_no_quorum, 
 use crate::scenario::{Outcome, Scenario, Stage, only_ours};
 use crate::{interrupt, sbd};
 use anyhow::{Result, ensure};
+use bed::corosync::PRIORITY;
 use libqdevice::base::Algorithm;
 use std::time::Duration;
-use test_support::corosync::PRIORITY;
 
 pub(super) fn scenarios() -> Vec<Scenario> {
     let mut scenarios = vec![

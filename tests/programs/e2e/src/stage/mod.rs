@@ -275,7 +275,7 @@ fn program(words: &[PathBuf]) -> Result<Command> {
     let (program, arguments) = words.split_first().context("no program is set")?;
     let mut command = Command::new(program);
     command.args(arguments);
-    test_support::host::hide_bus(&mut command);
+    bed::host::hide_bus(&mut command);
     Ok(command)
 }
 

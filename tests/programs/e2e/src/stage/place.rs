@@ -1,8 +1,8 @@
 use anyhow::{Context, Result};
+use bed::servers::{free_address, write_clean_state};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use tempfile::TempDir;
-use test_support::servers::{free_address, write_clean_state};
 
 /// Temporary directory and unused network address of a testbed. Dropping the value removes the
 /// directory.

@@ -1,9 +1,9 @@
 use anyhow::{Context, Result};
+use bed::process::Process;
 use rustix::process::Signal;
 use std::fs::OpenOptions;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus};
-use test_support::process::Process;
 
 /// A process that logs to a file. Dropping it kills the process.
 #[derive(Debug)]

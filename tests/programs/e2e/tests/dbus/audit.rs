@@ -1,13 +1,13 @@
 //! Compares every signal and reply that the daemons send with their introspection data.
 
 use crate::{QDEVICE, QNETD};
+use bed::bus::top;
+use bed::follower::Follower;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::process::Command;
 use std::time::Duration;
-use test_support::bus::top;
-use test_support::follower::Follower;
 
 /// Record of all messages to and from both daemons.
 pub(crate) struct Audit {

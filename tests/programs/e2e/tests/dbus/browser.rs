@@ -1,5 +1,6 @@
 //! Headless Chromium, controlled through a pipe. [Chrome `DevTools` Protocol]
 
+use bed::process::Process;
 use libqdevice::base::Time;
 use qdevice_system::clock;
 use serde_json::{Value, json};
@@ -8,7 +9,6 @@ use std::io::{BufRead as _, BufReader, Write as _};
 use std::path::Path;
 use std::process::{ChildStdin, ChildStdout, Command, Stdio};
 use std::time::Duration;
-use test_support::process::Process;
 
 /// A browser with at least one window.
 pub(crate) struct Browser {

@@ -1,12 +1,12 @@
 //! A private system bus with the distribution's configuration and our policy files.
 
 use crate::audit::Audit;
+pub(crate) use bed::bus::Heard;
+use bed::bus::{self, Bus};
+use bed::process::Process;
 use rustix::process::Signal;
 use std::process::{Command, Output, Stdio};
 use std::time::Duration;
-pub(crate) use test_support::bus::Heard;
-use test_support::bus::{self, Bus};
-use test_support::process::Process;
 
 /// Starts a program without input.
 pub(crate) fn start(command: &mut Command) -> Process {

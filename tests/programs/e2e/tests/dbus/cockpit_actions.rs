@@ -4,11 +4,11 @@ use crate::browser::{Browser, shows};
 use crate::bus::{start_bus, wait_for};
 use crate::cockpit_host::{arbiter_with, gain_access, is_inside, open, run_nodes, start_nodes};
 use crate::testbed;
+use bed::script::install;
 use e2e::stage::{Signal, Testbed};
 use serde_json::json;
 use std::fs;
 use std::path::Path;
-use test_support::script::install;
 
 fn disconnections(testbed: &Testbed) -> usize {
     testbed.logs().matches("An administrator requested").count()

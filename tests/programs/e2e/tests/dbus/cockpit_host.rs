@@ -5,6 +5,9 @@ use crate::bus::{AuditedBus, has_owner, start, start_bus, wait_for};
 use crate::clusters::Clusters;
 use crate::inside::is_inside_with;
 use crate::{QDEVICE, QNETD, testbed};
+use bed::bus::top;
+use bed::process::Process;
+use bed::script::install;
 use e2e::stage::{TOGETHER, Testbed};
 use serde_json::json;
 use std::fs;
@@ -13,9 +16,6 @@ use std::net::TcpStream;
 use std::os::unix::fs::symlink;
 use std::path::Path;
 use std::process::Command;
-use test_support::bus::top;
-use test_support::process::Process;
-use test_support::script::install;
 
 /// Runs a test in namespaces with a network of its own. `name` starts with the module.
 pub(crate) fn is_inside(name: &str) -> bool {

@@ -1,7 +1,7 @@
 //! Runs a test in its own namespaces, apart from the machine's bus, processes and polkit.
 
-use test_support::bus::{ACTIONS, RULES};
-use test_support::namespaces::{IsolatedTest, empty};
+use bed::bus::{ACTIONS, RULES};
+use bed::namespaces::{IsolatedTest, empty};
 
 /// Returns whether this process runs in the test's own namespaces. If not, runs the test `name` in
 /// them.

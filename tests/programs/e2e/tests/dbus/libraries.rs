@@ -3,11 +3,11 @@
 use crate::bus::{has_owner, start_bus, wait_for};
 use crate::inside::is_inside_with;
 use crate::{QDEVICE, QNETD, ROOT, boot, testbed};
+use bed::bus::top;
+use bed::follower::Follower;
 use serde_json::Value;
 use std::process::Command;
 use std::time::Duration;
-use test_support::bus::top;
-use test_support::follower::Follower;
 
 #[test]
 fn glib_follows_connect_split_and_disconnect() {
@@ -108,6 +108,6 @@ fn summary(line: &str) -> Option<Vec<String>> {
 fn python(script: &str) -> Command {
     // Another Python in PATH does not have the distribution's modules.
     let mut command = Command::new("/usr/bin/python3");
-    command.arg(top("tests/e2e/tests/dbus").join(script));
+    command.arg(top("tests/programs/e2e/tests/dbus").join(script));
     command
 }

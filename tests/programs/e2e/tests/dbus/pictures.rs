@@ -11,6 +11,7 @@ use crate::bus::{has_owner, start, start_bus, wait_for};
 use crate::clusters::Clusters;
 use crate::cockpit_host::{gain_access, is_inside, open, set_members, start_nodes};
 use crate::{QNETD, testbed};
+use bed::process::Process;
 use e2e::authority::create_database;
 use libqdevice::base::RingId;
 use qdevice_pki::certs::{
@@ -23,12 +24,11 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, UNIX_EPOCH};
 use std::{env, fs};
-use test_support::process::Process;
 
 /// Folder for the pictures. `None` if nobody wants any.
 fn folder(test: &str) -> Option<PathBuf> {
     let Some(folder) = env::var_os("COCKPIT_PICTURES") else {
-        test_support::skip::because("COCKPIT_PICTURES is not set");
+        bed::skip::because("COCKPIT_PICTURES is not set");
         return None;
     };
     is_inside(&format!("pictures::{test}")).then(|| folder.into())

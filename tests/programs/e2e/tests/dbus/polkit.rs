@@ -3,11 +3,11 @@
 use crate::bus::{has_owner, shown, start, start_bus, wait_for};
 use crate::inside::is_inside;
 use crate::{QNETD, ROOT, boot, testbed};
+use bed::bus::{self, POLKITD};
+use bed::process::Process;
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 use std::process::{Command, Output};
-use test_support::bus::{self, POLKITD};
-use test_support::process::Process;
 
 const MANAGER: &str = "org.corosync.Qnetd1.Manager";
 
@@ -51,7 +51,7 @@ fn changes_need_root_or_polkit() {
     let refused = error_output(&dismiss("nobody", 2));
     assert!(refused.contains("polkit is not responding"), "{refused}");
 
-    if test_support::skip::without(&[POLKITD]) {
+    if bed::skip::without(&[POLKITD]) {
         return;
     }
     let _polkit = start_polkit();

@@ -90,9 +90,9 @@ impl<const IS_SERVER: bool> BusService for Silent<IS_SERVER> {
     const NAME: &'static str = if IS_SERVER { QNETD } else { QDEVICE };
     const ROOT: &'static str = ROOT;
     const DESCRIPTION: &'static str = if IS_SERVER {
-        include_str!("../../../../dist/dbus/org.corosync.Qnetd1.xml")
+        include_str!("../../../../../dist/dbus/org.corosync.Qnetd1.xml")
     } else {
-        include_str!("../../../../dist/dbus/org.corosync.Qdevice1.xml")
+        include_str!("../../../../../dist/dbus/org.corosync.Qdevice1.xml")
     };
 
     type Reports = ();

@@ -3,6 +3,7 @@
 
 use super::nagios::check;
 use super::{ALL, json, tool};
+use bed::namespaces::{IsolatedTest, empty};
 use e2e::authority::{TLS, new_authority};
 use e2e::stage::{Programs, Signal, Testbed, upstream_arbiter};
 use libqdevice::base::Millis;
@@ -12,7 +13,6 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::PathBuf;
 use std::process::Command;
-use test_support::namespaces::{IsolatedTest, empty};
 
 const A: &str = "127.0.0.11";
 const B: &str = "127.0.0.12";
@@ -62,7 +62,7 @@ fn several_arbiters_and_heuristics() {
     let passive = "echo 'corosync-qdevice: passive node' >&2; exit 1";
     for (id, script) in [(1, passive), (2, "exit 1")] {
         let file = format!("/run/heuristics{id}");
-        test_support::script::install(file.as_ref(), 0o755, &format!("#!/bin/sh\n{script}\n"));
+        bed::script::install(file.as_ref(), 0o755, &format!("#!/bin/sh\n{script}\n"));
         let command = format!("quorum.device.heuristics.exec_a={file}");
         let keys = ["quorum.device.heuristics.mode=sync", &command];
         cluster.start_with(id, &[A, B, C].join(","), &keys);
@@ -127,7 +127,7 @@ fn node_takes_over_with_our_server() {
 #[test]
 fn node_takes_over_with_c_server() {
     let Some(program) = upstream_arbiter() else {
-        return test_support::skip::because("the C version of corosync-qnetd is not installed");
+        return bed::skip::because("the C version of corosync-qnetd is not installed");
     };
     if let Some(cluster) = Cluster::inside("node_takes_over_with_c_server") {
         take_over(cluster, || start_arbiter(program, "", B, ""));

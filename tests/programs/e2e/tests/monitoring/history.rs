@@ -1,11 +1,11 @@
 //! Tests the options of `history`, and a history on a disk that is nearly full.
 
 use super::{json, our_testbed, server, tool};
+use bed::namespaces::{IsolatedTest, empty};
 use e2e::stage::Testbed;
 use libqdevice::report::Code;
 use std::fs::{self, File};
 use std::process::Command;
-use test_support::namespaces::{IsolatedTest, empty};
 
 /// Waits until the output of a command of the arbiter's tool has this text, and returns it.
 #[expect(clippy::disallowed_methods, reason = "the history reports no writes")]

@@ -161,7 +161,7 @@ fn doctor_examines_running_server() {
 #[test]
 fn reports_that_c_daemon_lacks_json() {
     let Some(theirs) = upstream_arbiter() else {
-        test_support::skip::because("corosync-qnetd is not installed");
+        bed::skip::because("corosync-qnetd is not installed");
         return;
     };
     let mut testbed = testbed(vec![theirs]);

@@ -9,11 +9,11 @@ mod metrics;
 mod nagios;
 mod watch;
 
+use bed::schema::Schema;
 use e2e::stage::{Programs, Testbed};
 use serde_json::Value;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use test_support::schema::Schema;
 
 pub(crate) const ALL: &str = env!("CARGO_BIN_EXE_loopback-demo");
 

@@ -1,11 +1,11 @@
 //! Tests the metrics with the parsers of Prometheus.
 
 use super::{ALL, node, our_testbed, server, tool};
+use bed::openmetrics::{self, Samples};
 use e2e::stage::TOGETHER;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
 use std::process::{Command, Stdio};
-use test_support::openmetrics::{self, Samples};
 
 /// Checks and parses metrics.
 fn metrics(text: &str) -> Samples {
@@ -21,7 +21,7 @@ fn check_with_promtool(text: &str) {
     command.args(["check", "metrics"]);
     command.stdin(Stdio::piped()).stderr(Stdio::piped());
     let Ok(mut child) = command.stdout(Stdio::null()).spawn() else {
-        test_support::skip::because("promtool is not installed");
+        bed::skip::because("promtool is not installed");
         return;
     };
     // Fails if the program exits without reading.

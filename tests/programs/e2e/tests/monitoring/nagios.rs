@@ -25,7 +25,7 @@ fn alert_rules_use_existing_metrics() {
         // Only nodes with several servers have this metric.
         .chain(["corosync_qdevice_server_connected".to_owned()])
         .collect();
-    let rules = include_str!("../../../../examples/monitoring/corosync.rules.yml");
+    let rules = include_str!("../../../../../examples/monitoring/corosync.rules.yml");
     let is_part = |letter: char| letter.is_ascii_alphanumeric() || letter == '_';
     let words = rules.split(|letter| !is_part(letter));
     let used: Vec<&str> = words.filter(|word| word.starts_with("corosync_")).collect();
@@ -42,14 +42,14 @@ pub(crate) fn check(tool: &str, socket: &Path, args: &[&str]) -> Option<(String,
 
 /// Like [`check`], with the whole command line of the tool.
 fn run_check(tool: &str, socket: &Path, args: &[&str]) -> Option<(String, Option<i32>)> {
-    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../dist");
+    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../dist");
     let mut command = Command::new("python3");
     command
         .arg(script.join("check_corosync_qdevice"))
         .args(args);
     command.args(["--tool", tool, "--socket"]).arg(socket);
     let Ok(output) = command.output() else {
-        test_support::skip::because("python3 is not installed");
+        bed::skip::because("python3 is not installed");
         return None;
     };
     Some((
@@ -102,7 +102,7 @@ fn nagios_check_returns_exit_codes() {
 
 #[test]
 fn refused_status_command_is_unknown() {
-    if test_support::skip::without(&["python3"]) {
+    if bed::skip::without(&["python3"]) {
         return;
     }
     let mut testbed = our_testbed();
@@ -121,11 +121,11 @@ fn refused_status_command_is_unknown() {
 
 #[test]
 fn name_of_plugin_chooses_the_daemon() {
-    if test_support::skip::without(&["python3"]) {
+    if bed::skip::without(&["python3"]) {
         return;
     }
     let dir = tempfile::tempdir().unwrap();
-    let script = include_str!("../../../../dist/check_corosync_qdevice");
+    let script = include_str!("../../../../../dist/check_corosync_qdevice");
     for service in ["corosync_qnetd", "corosync_qdevice"] {
         let plugin = dir.path().join(format!("check_{service}"));
         fs::write(&plugin, script).unwrap();
@@ -141,7 +141,7 @@ fn name_of_plugin_chooses_the_daemon() {
 
 #[test]
 fn missing_permission_is_not_a_stopped_daemon() {
-    if test_support::skip::without_root() || test_support::skip::without(&["setpriv", "python3"]) {
+    if bed::skip::without_root() || bed::skip::without(&["setpriv", "python3"]) {
         return;
     }
     let mut testbed = our_testbed();

@@ -1,13 +1,13 @@
 //! Tests the `watch` command.
 
 use super::{ALL, json, our_testbed};
+use bed::process::Process;
 use libqdevice::base::Millis;
 use qdevice_system::clock;
 use serde_json::Value;
 use std::io::{BufRead, BufReader, Read};
 use std::path::Path;
 use std::process::{Command, Stdio};
-use test_support::process::Process;
 
 /// Running tool with the `watch` command, and its output.
 struct Watch(Process, BufReader<std::process::ChildStdout>);

@@ -5,8 +5,8 @@
 
 use crate::case::Case;
 use crate::script::{Peer, Script, frame, option, preinit_reply, raw_frame, raw_option, seq};
+use bed::servers::Release;
 use libqdevice::wire::{MsgType, OptType};
-use test_support::servers::Release;
 
 const A: Peer = Peer('A');
 

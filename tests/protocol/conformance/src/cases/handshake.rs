@@ -2,12 +2,12 @@
 
 use crate::case::Case;
 use crate::script::{Peer, Script, frame, init, option, preinit_reply, seq};
+use bed::servers::Release;
 use libqdevice::base::{ClusterName, NodeList, Quorate};
 use libqdevice::wire::{
     Echo, HeuristicsReport, Message, MsgType, NodeListKind, NodeListReport, OptType, Options,
     Plain, PreInit,
 };
-use test_support::servers::Release;
 
 const A: Peer = Peer('A');
 const B: Peer = Peer('B');

@@ -41,8 +41,8 @@ pub fn by_server(filter: &str) -> BTreeMap<&'static [&'static str], Vec<&'static
 mod tests {
     use super::*;
     use crate::script::Dialect;
+    use bed::servers::Release;
     use std::collections::BTreeSet;
-    use test_support::servers::Release;
 
     #[test]
     fn cases_have_unique_names_and_descriptions() {

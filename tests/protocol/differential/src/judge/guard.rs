@@ -2,14 +2,14 @@
 //!
 //! The reasons are known differences, listed in `tests/differences.md`. Other tests cover them:
 //!
-//! - Q1: `tests/data/decisions/ffsplit-choice.txt`
+//! - Q1: `libqdevice/tests/decisions/ffsplit-choice.txt`
 //! - Q2: unit tests of `libqdevice::server`
 
 use super::{AcceptedState, Member, Tie};
 use crate::trace::numbers::{algo, msg, opt};
 use crate::trace::{Frame, Piece, Slot, Step};
+use bed::servers::Release;
 use std::collections::BTreeSet;
-use test_support::servers::Release;
 
 /// Whether to skip a step on both servers.
 #[must_use]

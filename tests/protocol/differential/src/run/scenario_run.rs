@@ -5,8 +5,8 @@ use crate::judge::{AcceptedState, ExpectedVotes, LmsExpectedVotes, Rules, Vote, 
 use crate::servers::{Event, ReceivedEvents, TestServer};
 use crate::trace::numbers::{msg, opt};
 use crate::trace::{Ending, Frame, Piece, ServerConfig, Slot, Step, Which};
+use bed::servers::Release;
 use std::collections::{BTreeMap, BTreeSet};
-use test_support::servers::Release;
 
 /// State of a running scenario.
 #[derive(Debug)]

@@ -1,12 +1,12 @@
 use crate::trace::ServerConfig;
+use bed::daemon::Server;
+use bed::servers::{CServer, Release};
 use std::env;
 use std::io::{self, Read, Write};
 use std::net::SocketAddr;
 use std::os::unix::net::UnixStream;
 use std::path::PathBuf;
 use std::time::Duration;
-use test_support::daemon::Server;
-use test_support::servers::{CServer, Release};
 
 /// Server program to test.
 #[derive(Debug, Clone, PartialEq, Eq)]

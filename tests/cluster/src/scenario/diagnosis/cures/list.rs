@@ -1,4 +1,4 @@
-//! Reads `tests/data/cures.txt`, which explains its own format.
+//! Reads `tests/cluster/cures.txt`, which explains its own format.
 
 use anyhow::{Context as _, Result, bail};
 use std::fs;
@@ -41,7 +41,7 @@ fn top() -> PathBuf {
 
 /// Reads the file when the scenario runs, so that a new entry needs no build.
 fn text() -> Result<&'static str> {
-    Ok(fs::read_to_string(top().join("tests/data/cures.txt"))?.leak())
+    Ok(fs::read_to_string(top().join("tests/cluster/cures.txt"))?.leak())
 }
 
 pub(super) fn entries() -> Result<Vec<Entry>> {

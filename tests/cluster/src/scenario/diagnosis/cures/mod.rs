@@ -1,6 +1,6 @@
 //! Makes the situation of each finding code, follows the doctor's fix, and checks that it is cured.
 //!
-//! `tests/data/cures.txt` has the situations.
+//! `tests/cluster/cures.txt` has the situations.
 
 mod after_reboot;
 mod evidence;
