@@ -109,6 +109,10 @@ impl Heuristics {
         self.last.as_ref()
     }
 
+    pub(crate) fn forget_last(&mut self) {
+        self.last = None;
+    }
+
     /// Terminates all commands. Waits for them for a limited time.
     pub(crate) async fn shutdown(self) {
         if let Some(worker) = self.worker {

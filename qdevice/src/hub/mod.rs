@@ -175,8 +175,7 @@ impl<C: Corosync> Hub<'_, C> {
                 Wakeup::Ipc(IpcEvent::Asked(question)) => self.answer(question).await,
                 Wakeup::OrderEnded(event) => self.handle(event).await,
                 Wakeup::HeuristicsDone(Some(RunReport { run, result, .. })) => {
-                    self.event_publisher
-                        .publish(|builder, events| builder.heuristics(result, events));
+                    self.publish_heuristics();
                     self.handle(Event::Heuristics { run, result }).await
                 }
                 Wakeup::HeuristicsDone(None) => {

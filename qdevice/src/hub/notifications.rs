@@ -2,10 +2,11 @@
 
 use super::{Ended, Hub};
 use crate::resolve::resolve_nodes;
-use libqdevice::base::{NodeId, TlsSupport};
+use libqdevice::base::{Heuristics, NodeId, TlsSupport};
 use libqdevice::client::{
     ClusterConfig, CmapSnapshot, Corosync as FromCorosync, Event, unresolved_names,
 };
+use libqdevice::report::HeuristicsMode;
 use qdevice_corosync::{Corosync, CsError, Event as CorosyncEvent};
 use qdevice_system::{clock, proxmox, sbd};
 use std::time::Duration;
@@ -98,8 +99,22 @@ impl<C: Corosync> Hub<'_, C> {
             .ids()
             .collect();
         let facts = self.vote_facts(nodes).await;
-        self.handle(Event::Corosync(FromCorosync::Reloaded { config, facts }))
-            .await
+        let reloaded = FromCorosync::Reloaded { config, facts };
+        let ended = self.handle(Event::Corosync(reloaded)).await;
+        self.publish_heuristics();
+        ended
+    }
+
+    /// Announces a new result of the heuristics. They have none after a reload has removed them,
+    /// even if a run ends later.
+    pub(super) fn publish_heuristics(&mut self) {
+        if self.node.config().heuristics.mode == HeuristicsMode::Off {
+            self.heuristics.forget_last();
+        }
+        let last = self.heuristics.last();
+        let result = last.map_or(Heuristics::Undefined, |run| run.result);
+        self.event_publisher
+            .publish(|builder, events| builder.heuristics(result, events));
     }
 
     /// Applies a reload with `tls: off` whose notification the signal to stop has overtaken.

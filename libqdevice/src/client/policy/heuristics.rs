@@ -180,13 +180,20 @@ impl Runs {
         may_start
     }
 
-    /// Repeats the current run, because a reload has changed the commands. Returns its result if
-    /// heuristics are now off.
+    /// Repeats the current run, because a reload has changed the commands. If heuristics are now
+    /// off, forgets the earlier results and returns that of the current run.
     pub(in crate::client) fn on_new_commands(&mut self, turn: &mut Turn<'_>) -> Option<Outcome> {
         self.is_slow = false;
+        let is_off = turn.local.config.heuristics.mode == HeuristicsMode::Off;
+        if is_off {
+            self.latest = Heuristics::Undefined;
+            for result in self.results.values_mut() {
+                *result = Heuristics::Undefined;
+            }
+        }
         let purpose = *self.awaited.first()?;
         self.start(turn);
-        if turn.local.config.heuristics.mode == HeuristicsMode::Off {
+        if is_off {
             self.request(purpose, turn)
         } else {
             None

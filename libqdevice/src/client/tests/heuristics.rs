@@ -297,6 +297,21 @@ fn disabling_heuristics_finishes_current_run() {
 }
 
 #[test]
+fn disabling_heuristics_forgets_results() {
+    let mut bench = running(HeuristicsMode::On);
+    bench.handle(Event::HeuristicsRequested);
+    let (run, _) = started(&mut bench).unwrap();
+    fail(&mut bench, run);
+    assert_eq!(bench.report().heuristics.latest, Heuristics::Fail);
+    for mode in [HeuristicsMode::Off, HeuristicsMode::On] {
+        bench.corosync(switched_to(mode));
+        let shown = bench.report().heuristics;
+        let results = [shown.latest, shown.regular, shown.membership, shown.connect];
+        assert_eq!(results, [Heuristics::Undefined; 4], "{mode:?}");
+    }
+}
+
+#[test]
 fn slow_failure_is_not_waited_for_again() {
     for (mode, waits) in [(HeuristicsMode::On, false), (HeuristicsMode::Sync, true)] {
         let mut bench = running(mode);
