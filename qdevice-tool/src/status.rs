@@ -4,7 +4,9 @@ use crate::doctor::{self, Diagnosis, Purpose, Situation, Verdict};
 use crate::site::{Votequorum, not_joined};
 use libqdevice::base::phrases::with_port;
 use libqdevice::base::{Algorithm, NodeId, NodeName, Protection, Vote};
-use libqdevice::report::{AwaitedNode, BackingServer, ConnectionState, Heading, Moment, Severity};
+use libqdevice::report::{
+    AwaitedNode, BackingServer, ConnectionState, DeviceReport, Heading, Moment, Severity,
+};
 use qdevice_cli::cli::Context;
 use qdevice_cli::doctor::describe;
 use qdevice_cli::screen::Screen;
@@ -302,11 +304,12 @@ fn nodes(situation: &Situation) -> Vec<Node> {
 
 fn device_vote(situation: &Situation, node: NodeId, flags: &[String]) -> &'static str {
     let has = |wanted: &str| flags.iter().any(|flag| flag == wanted);
-    // A daemon does not poll while it waits after `join`, so votequorum does not call it alive.
-    let has_joined = situation
+    // A daemon does not poll while it waits after `join` or for the decision of an arbiter, so
+    // votequorum does not call it alive.
+    let is_running = situation
         .report()
-        .is_some_and(|report| report.joining.is_some() && !not_joined(report).contains(&node));
-    if !has("alive") && has_joined {
+        .is_some_and(|report| is_known_to_run(report, node));
+    if !has("alive") && is_running {
         "waiting"
     } else if !has("alive") {
         "stopped"
@@ -314,6 +317,21 @@ fn device_vote(situation: &Situation, node: NodeId, flags: &[String]) -> &'stati
         "cast"
     } else {
         "withheld"
+    }
+}
+
+/// Whether the report shows that the daemon of a member is running.
+fn is_known_to_run(report: &DeviceReport, node: NodeId) -> bool {
+    // An arbiter without leases does not tell which nodes are connected.
+    let has_node = |server: &BackingServer| {
+        server.link.has_lease == Some(true) && !server.link.unconnected_members.contains(&node)
+    };
+    if node == report.node {
+        true
+    } else if report.joining.is_some() {
+        !not_joined(report).contains(&node)
+    } else {
+        report.all_servers().iter().any(has_node)
     }
 }
 

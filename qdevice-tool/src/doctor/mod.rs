@@ -192,6 +192,7 @@ pub(crate) fn diagnose(situation: &Situation) -> Diagnosis {
     for finding in &mut findings {
         fixes::review(&situation.site, &unreachable, finding);
     }
+    state::drop_repeated_arbiters(situation, &mut findings);
     // Within these groups, the order of the checks stays: causes before effects.
     findings.sort_by_key(|one| {
         let concerns_quorum = verdict::explains_fatal_failure(one) || is_risk(one);

@@ -71,6 +71,20 @@ fn excuse_lost_arbiters(report: &DeviceReport, findings: &mut [Finding]) {
     }
 }
 
+/// Removes the excused test connections, because the daemon's own finding names the same arbiters.
+/// Call it after the review of the fixes, which needs them.
+pub(super) fn drop_repeated_arbiters(situation: &Situation, findings: &mut Vec<Finding>) {
+    let mut servers = situation
+        .report()
+        .into_iter()
+        .flat_map(DeviceReport::all_servers);
+    // An arbiter that rejects this node is reachable, so a failed test may concern another one.
+    if !servers.any(|one| !one.is_connected() && one.rejects_node()) {
+        findings
+            .retain(|one| (one.code, one.severity) != (Code::ServerUnreachable, Severity::Warning));
+    }
+}
+
 /// Lets a test connection explain a lost arbiter, because the daemon can only guess that it is
 /// down.
 fn beside_causes(mut health: Finding, is_quorate: bool, causes: &[Finding]) -> Option<Finding> {
