@@ -6,9 +6,17 @@ use qdevice_health::checks::Finding;
 use qdevice_health::fix::by_hand;
 use qdevice_health::judgement::{REJECTION_FIX, lost_cluster_fix, stopped_cluster_fix};
 
-pub(crate) fn findings(server: &ServerReport) -> impl Iterator<Item = Finding> {
-    let of_lost = server.lost_clusters.iter().map(lost);
-    of_lost.chain(server.unstable_clusters.iter().map(unstable))
+/// Returns each finding with the name of its cluster.
+pub(crate) fn findings(server: &ServerReport) -> impl Iterator<Item = (&str, Finding)> {
+    let of_lost = server
+        .lost_clusters
+        .iter()
+        .map(|one| (&*one.name, lost(one)));
+    let of_unstable = server
+        .unstable_clusters
+        .iter()
+        .map(|one| (&*one.name, unstable(one)));
+    of_lost.chain(of_unstable)
 }
 
 fn lost(cluster: &LostCluster) -> Finding {

@@ -86,11 +86,40 @@ pub(crate) struct Summary<'a> {
     sentences: Vec<String>,
     /// The most urgent problem of each cluster and of the server, or why the daemon has sent no
     /// report.
-    findings: Vec<Finding>,
+    findings: Vec<Problem<'a>>,
     /// The connected clusters, worst first.
     clusters: Vec<Cluster<'a>>,
     /// The clusters that have used this arbiter in the last week, but have no connected node.
     lost_clusters: Vec<MissedCluster<'a>>,
+}
+
+#[derive(Debug, Serialize)]
+#[cfg_attr(
+    feature = "schema",
+    derive(schemars::JsonSchema),
+    schemars(rename = "ArbiterProblem")
+)]
+struct Problem<'a> {
+    #[serde(flatten)]
+    finding: Finding,
+    /// The cluster that has the problem. `None` for a problem of the server.
+    cluster: Option<&'a str>,
+}
+
+impl<'a> Problem<'a> {
+    const fn of_server(finding: Finding) -> Self {
+        Self {
+            finding,
+            cluster: None,
+        }
+    }
+
+    fn of_cluster((name, finding): (&'a str, Finding)) -> Self {
+        Self {
+            finding,
+            cluster: Some(name),
+        }
+    }
 }
 
 #[derive(Debug, Serialize)]
@@ -269,15 +298,20 @@ impl<'a> Summary<'a> {
         });
         let server = diagnosis.server.as_ref().ok();
         let findings = if let Err(fault) = &diagnosis.server {
-            silence(fault, diagnosis.worst_risk())
+            let findings = silence(fault, diagnosis.worst_risk());
+            findings.into_iter().map(Problem::of_server).collect()
         } else {
-            let of_clusters = clusters.iter().filter_map(|cluster| cluster.problem);
-            let mut findings: Vec<Finding> = server
+            let of_clusters = clusters
+                .iter()
+                .filter_map(|cluster| Some((cluster.name, cluster.problem?.clone())));
+            let mut findings: Vec<Problem<'a>> = server
                 .into_iter()
                 .flat_map(alarms::findings)
-                .chain(of_clusters.chain(diagnosis.worst_risk()).cloned())
+                .chain(of_clusters)
+                .map(Problem::of_cluster)
+                .chain(diagnosis.worst_risk().cloned().map(Problem::of_server))
                 .collect();
-            findings.sort_by_key(|finding| Reverse(finding.severity));
+            findings.sort_by_key(|problem| Reverse(problem.finding.severity));
             findings
         };
         let lost = server.into_iter().flat_map(|it| &it.lost_clusters);
@@ -303,7 +337,7 @@ impl<'a> Summary<'a> {
 
     fn text(&self, screen: Screen) -> String {
         let findings = self.findings.iter().take(MAX_FINDINGS);
-        let mut problems: String = findings.map(|finding| describe(finding, screen)).collect();
+        let mut problems: String = findings.map(|one| describe(&one.finding, screen)).collect();
         let Some(listen) = self.listen else {
             return problems;
         };

@@ -25,7 +25,7 @@ pub(super) fn check(server: &ServerReport, clusters: &[ClusterReport]) -> Vec<Fi
         .at_ms
         .0
         .saturating_sub(server.started_at_ms.0);
-    findings.extend(alarms::findings(server));
+    findings.extend(alarms::findings(server).map(|(_, finding)| finding));
     findings.extend(cluster_names::check(clusters));
     for cluster in clusters {
         findings.extend(reconnects(cluster, uptime));
