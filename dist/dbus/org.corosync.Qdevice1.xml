@@ -20,6 +20,18 @@
       <arg name="details" type="a{sv}"/>
     </signal>
     <!--
+     Number of the last run that has ended, or 0 if there is none. Changes are not signalled.
+     -->
+    <property name="LastRun" type="u" access="read">
+      <annotation name="org.freedesktop.DBus.Property.EmitsChangedSignal" value="false"/>
+    </property>
+    <!--
+     When the heuristics run: off, sync or on. Changes are not signalled.
+     -->
+    <property name="Mode" type="s" access="read">
+      <annotation name="org.freedesktop.DBus.Property.EmitsChangedSignal" value="false"/>
+    </property>
+    <!--
      Latest result: undefined, pass or fail.
      -->
     <property name="Result" type="s" access="read"/>

@@ -181,6 +181,13 @@
       <arg name="count" type="t"/>
     </signal>
     <!--
+     Clusters that have used this arbiter but currently have no connected nodes, each with its state: lost, shut-down, or
+     not-connected while its nodes still have time to return. Changes are not signalled.
+     -->
+    <property name="AbsentClusters" type="a(ss)" access="read">
+      <annotation name="org.freedesktop.DBus.Property.EmitsChangedSignal" value="false"/>
+    </property>
+    <!--
      Certificates in use, each with its subject and its expiry time in microseconds since 1970, UTC.
      -->
     <property name="Certificates" type="a(st)" access="read">
@@ -201,7 +208,7 @@
      -->
     <property name="ConnectedNodes" type="u" access="read"/>
     <!--
-     Names of the clusters that have used this arbiter but currently have no connected nodes.
+     Names of the AbsentClusters that are lost or shut down.
      -->
     <property name="LostClusters" type="as" access="read"/>
     <!--

@@ -61,8 +61,9 @@ impl BusService for Qdevice {
     }
 
     async fn object(&self, listeners: &mut Listeners, path: &str) -> fdo::Result<Option<Object>> {
-        let (report, level) = ask(&self.requests, HubRequest::Report).await?;
-        let objects = Objects::from([(ROOT.to_owned(), self.interfaces(&report, level))]);
+        let (report, level, last_run) = ask(&self.requests, HubRequest::Report).await?;
+        let interfaces = self.interfaces(&report, level, last_run);
+        let objects = Objects::from([(ROOT.to_owned(), interfaces)]);
         listeners.announce(ROOT, &objects).await?;
         Ok(Object::find(objects, path))
     }
@@ -113,7 +114,12 @@ impl Qdevice {
         answer.map_err(refused)
     }
 
-    fn interfaces(&self, report: &DeviceReport, level: HealthLevel) -> Vec<Interface> {
+    fn interfaces(
+        &self,
+        report: &DeviceReport,
+        level: HealthLevel,
+        last_run: Option<u32>,
+    ) -> Vec<Interface> {
         let config = &self.config;
         let name = config.names.get(config.node);
         let name = name.map_or_else(String::new, ToString::to_string);
@@ -140,7 +146,10 @@ impl Qdevice {
                 name: HEURISTICS,
                 constants: Vec::new(),
                 variables: vec![("Result", report.heuristics.latest.word().into())],
-                unsignalled: Vec::new(),
+                unsignalled: vec![
+                    ("LastRun", last_run.unwrap_or(0).into()),
+                    ("Mode", report.heuristics.mode.word().into()),
+                ],
             },
             Interface {
                 name: MANAGER,

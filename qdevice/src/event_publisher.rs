@@ -39,8 +39,9 @@ pub(crate) fn start(
     expect(dead_code, reason = "only D-Bus sends requests")
 )]
 pub(crate) enum HubRequest {
-    /// Reports the state of the daemon, and its announced health.
-    Report(oneshot::Sender<(DeviceReport, HealthLevel)>),
+    /// Reports the state of the daemon, its announced health, and the number of the last run of the
+    /// heuristics that has ended.
+    Report(oneshot::Sender<(DeviceReport, HealthLevel, Option<u32>)>),
     /// Runs the heuristics now. Answers whether they are enabled.
     RunHeuristics(oneshot::Sender<bool>),
     /// Answers which arbiters a forced vote would overrule, or why the vote cannot be forced.

@@ -82,7 +82,8 @@ impl<C: Corosync> Hub<'_, C> {
         match request {
             HubRequest::Report(answer) => {
                 let level = self.event_publisher.builder().health_level();
-                let _ = answer.send((ipc::report(self.state()), level));
+                let last_run = self.heuristics.last().map(|last| last.run);
+                let _ = answer.send((ipc::report(self.state()), level, last_run));
                 None
             }
             HubRequest::RunHeuristics(answer) => {

@@ -89,7 +89,12 @@ impl BusService for Qnetd {
 
     async fn object(&self, listeners: &mut Listeners, path: &str) -> fdo::Result<Option<Object>> {
         if path == ROOT {
-            let interfaces = self.manager(listeners).await?;
+            let mut interfaces = self.manager(listeners).await?;
+            // This property needs a look at every cluster, so it is not read after each event.
+            let absent = self.absent_clusters().await?;
+            if let Some(manager) = interfaces.first_mut() {
+                manager.unsignalled.push(("AbsentClusters", absent.into()));
+            }
             let children = vec!["cluster".to_owned()];
             return Ok(Some(Object {
                 interfaces,
@@ -202,6 +207,18 @@ impl Qnetd {
         let mut objects = Objects::from([(ROOT.to_owned(), vec![interface])]);
         listeners.announce(ROOT, &objects).await?;
         Ok(objects.remove(ROOT).unwrap_or_default())
+    }
+
+    /// Returns the names and states of the known clusters without a connected node.
+    async fn absent_clusters(&self) -> fdo::Result<Vec<(String, &'static str)>> {
+        self.read(|server, _, _, health| {
+            health
+                .states_if_absent()
+                .filter(|(name, _)| !server.has_cluster(name))
+                .map(|(name, state)| (name.to_string(), state))
+                .collect()
+        })
+        .await
     }
 
     /// Reads the state of the server in the hub.

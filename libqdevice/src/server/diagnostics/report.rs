@@ -68,6 +68,11 @@ impl Server {
         Some(self.report_cluster(self.parts.clusters.named(name)?, wall))
     }
 
+    /// Whether a node of this cluster is connected.
+    pub fn has_cluster(&self, name: &ClusterName) -> bool {
+        self.parts.clusters.named(name).is_some()
+    }
+
     /// Returns the names of the connected clusters.
     pub fn cluster_names(&self) -> Vec<ClusterName> {
         let names = self.parts.clusters.iter().map(Cluster::name);

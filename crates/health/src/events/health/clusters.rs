@@ -203,6 +203,20 @@ impl ClusterHealth {
         self.lost.keys()
     }
 
+    /// Returns the known clusters, each with the state that it has if no node is connected. Unlike
+    /// [`lost`](Self::lost), it includes those that still have time to return after a start.
+    pub fn states_if_absent(&self) -> impl Iterator<Item = (&ClusterName, &'static str)> {
+        let state = |name| match self.lost.get(name) {
+            Some(loss) if loss.is_shut_down => "shut-down",
+            Some(_) => "lost",
+            None => "not-connected",
+        };
+        self.clusters
+            .iter()
+            .filter(|(_, watched)| watched.is_known())
+            .map(move |(name, _)| (name, state(name)))
+    }
+
     /// Returns the clusters with a problem that keeps returning.
     pub fn unstable(&self) -> Vec<UnstableCluster> {
         let report = |(name, finding): (&ClusterName, &Finding)| {
