@@ -2,145 +2,135 @@
 import { dropObsoleteErrors, onAction } from "./actions.js";
 import { readHistory, showEntries } from "./history.js";
 import { Daemon, isAdministrator, report } from "./host.js";
-import { $, cockpit, fact, fix, h, queued, redraw, showSentences, withPort } from "./page.js";
+import { $, count, fact, h, redraw, showSentences, showText, withPort } from "./page.js";
+import { showFindings } from "./problems.js";
+import { Source } from "./source.js";
 /** @typedef {import("./host.js").Finding} Finding */
 
 const NAME = "org.corosync.Qdevice1", ROOT = "/org/corosync/Qdevice1";
 const TOOL = "corosync-qdevice-tool";
-/** Age at which the doctor's errors and failed checks are checked again. */
+/** Age at which the doctor's findings are checked again, if they can change unnoticed. */
 const RETRY_MS = 15_000;
+/** Interval at which the page asks whether the heuristics have finished. */
+const RUN_POLL_MS = 500;
 
-/** @type {Record<string, string>} */
-const HEURISTICS = { undefined: "not run yet, or disabled", pass: "passed", fail: "failed" };
+const daemon = new Daemon("corosync-qdevice", NAME, ROOT, refresh, readProperties);
 
-const daemon = new Daemon("corosync-qdevice", NAME, ROOT, refresh);
-/** @type {any} properties of the daemon, or null if it is not running or does not respond */
-let device = null;
-/** @type {any} report of the command `status`, which is complete only for an administrator */
-let status = {};
-/**
- * Results of the slow commands, and the state of the node that they describe.
- * @type {{state: string, time: number, findings: Finding[], forecast: string[]}|null}
- */
-let examination = null;
-/** @type {string|undefined} when heuristics run, which only an administrator can find out */
-let heuristicsMode;
-
-function refresh() {
-    readDaemon();
-    readStatus();
-    showHistory();
-    show();
+/** @returns {Promise<any>} */
+async function readProperties() {
+    const parts = ["Manager", "Net", "Heuristics"].map(part => daemon.properties(part));
+    return Object.assign({}, ...await Promise.all(parts));
 }
 
-const readDaemon = queued(async () => {
-    device = await daemon.read(async () => {
-        const parts = ["Manager", "Net", "Heuristics"].map(part => daemon.properties(part));
-        return Object.assign({}, ...await Promise.all(parts));
-    });
-    show();
-});
+/** @type {any} properties of the daemon, unless it is not running or does not respond */
+let device;
+/** @type {any} report of the command `status`. It is empty without a current one */
+let status = {};
 
-const readStatus = queued(async () => {
-    status = await report(TOOL, "status");
-    show();
-    if (needsExamination()) examine();
-});
+/**
+ * Results of the commands that are too slow to poll.
+ * @type {Source<{findings: Finding[], forecast: string[]}>}
+ */
+const examination = new Source(async () => {
+    if (!isAdministrator()) return { findings: [], forecast: [] };
+    const [doctor, forecast] = await Promise.all([report(TOOL, "doctor"), report(TOOL, "forecast")]);
+    return {
+        findings: doctor.findings ?? [{ severity: "error", text: `Cannot run ${TOOL} doctor.` }],
+        // Without quorum, the problems say what to repair.
+        forecast: forecast.quorate === false ? [] : forecast.sentences ?? [],
+    };
+}, nodeState);
 
-/** Returns the parts of `status` whose change makes an examination obsolete. */
+const history = new Source(() => readHistory(TOOL, status.history_gap), isAdministrator);
+
+function refresh() {
+    daemon.refresh();
+    if (isAdministrator()) history.refresh();
+}
+
+/** Returns the facts whose change makes an examination obsolete. */
 function nodeState() {
     const { quorate, votes, verdict, findings, nodes, arbiters } = status;
     // Every attempt to connect changes the state of an arbiter and the wording of its failure.
     const links = (/** @type {any[]} */ (arbiters ?? [])).map(({ state, vote_text }) =>
         [state === "connected", vote_text]);
     const codes = (/** @type {Finding[]} */ (findings ?? [])).map(({ code }) => code);
-    return JSON.stringify([quorate, votes, verdict?.sentences, codes, nodes, links]);
+    const ofDaemon = [device?.Health[0], device?.Mode, device?.Result];
+    return [isAdministrator(), quorate, votes, verdict?.sentences, codes, nodes, links, ofDaemon];
 }
 
-const currentExamination = () =>
-    isAdministrator() && examination?.state === nodeState() ? examination : null;
-
-function needsExamination() {
-    const current = currentExamination();
-    if (!current) return isAdministrator();
-    // An error can end without a change of `status`, for example while the daemon is stopped.
-    const mayEnd = (/** @type {Finding} */ { severity, code }) =>
-        severity === "error" || code === "check-failed";
-    return !cockpit.hidden && Date.now() - current.time > RETRY_MS && current.findings.some(mayEnd);
-}
-
-/** Runs the commands that are too slow to poll. */
-const examine = queued(async () => {
-    if (!needsExamination()) return;
-    const state = nodeState();
-    readHeuristicsMode();
-    const [doctor, forecast] = await Promise.all([report(TOOL, "doctor"), report(TOOL, "forecast")]);
-    examination = {
-        state,
-        time: Date.now(),
-        findings: doctor.findings ?? [{ severity: "error", text: `Cannot run ${TOOL} doctor.` }],
-        // Without quorum, the problems say what to repair.
-        forecast: forecast.quorate === false ? [] : forecast.sentences ?? [],
-    };
-    show();
-});
-
-/** Runs apart from the examination, because `-s` keeps waiting for a daemon that hangs. */
-const readHeuristicsMode = queued(async () => {
-    heuristicsMode = (await report(TOOL, "-s")).heuristics?.mode;
-    show();
-});
+/** Whether a finding can end, or get another reason, without a change of `nodeState`. */
+const mayChange = (/** @type {Finding} */ { severity, code = "" }) =>
+    severity === "error" || ["check-failed", "arbiter-missing", "server-unreachable"].includes(code);
 
 function show() {
+    device = daemon.facts;
+    status = daemon.status.value ?? {};
+    if (isAdministrator() && daemon.status.value) {
+        examination.refreshIfOlder(examination.value?.findings.some(mayChange) ? RETRY_MS : Infinity);
+    }
     if (device) {
         const { NodeName: name, NodeId: id, Cluster, Version } = device;
         const node = name ? `${name} (node ${id})` : `Node ${id}`;
-        $("daemon").textContent = `${node} of cluster ${Cluster} · version ${Version}`;
+        showText($("daemon"), `${node} of cluster ${Cluster} · version ${Version}`);
     } else {
-        $("daemon").textContent = daemon.absence();
+        showText($("daemon"), daemon.absence());
     }
     const isStopped = daemon.state === "stopped" && !status.arbiters?.length;
     $("start").hidden = !isStopped || !status.has_device;
     $("again").hidden = $("past").hidden = !isAdministrator();
     showState();
     showProblems();
-    const forecast = currentExamination()?.forecast ?? [];
+    const forecast = examination.value?.forecast ?? [];
     $("outlook").hidden = !forecast.length;
     redraw($("forecast"), forecast, text => h("li", {}, text));
+    showEntries(history);
     dropObsoleteErrors();
 }
 
-/** Shows what `status` says. With limited access, shows what the daemon says on D-Bus. */
+/** Whether `status` has more to show than the daemon. If not, the page shows the daemon's view. */
+const hasSummary = () => isAdministrator() && !!status.sentences;
+
+/** Whether nothing that the page knows speaks against a green heading. */
+function isHealthy() {
+    if (daemon.state === "unknown" || daemon.status.failure) return false;
+    if (device && device.Health[0] !== "healthy") return false;
+    return !hasSummary() || status.verdict.survives && !status.verdict.missing.length;
+}
+
 function showState() {
-    const summary = isAdministrator() ? status : {};
-    const [isQuorate, isSafe] = isAdministrator()
-        ? [status.quorate, status.verdict?.survives]
-        : [device && device.Quorum === "quorate", device?.Health[0] === "healthy"];
+    const summary = hasSummary() ? status : {};
+    const isQuorate = hasSummary() ? status.quorate : device && device.Quorum === "quorate";
     const [colour, heading] = typeof isQuorate !== "boolean" ? ["warn", "Quorum unknown"]
-        : isQuorate ? [isSafe ? "good" : "warn", "Quorate"] : ["bad", "No quorum"];
-    $("state").hidden = daemon.state === "unread" && !summary.sentences;
+        : isQuorate ? [isHealthy() ? "good" : "warn", "Quorate"] : ["bad", "No quorum"];
+    $("state").hidden = false;
     $("quorum").className = colour;
     $("quorum").textContent = heading;
-    $("verdict").classList.toggle("risk", !isSafe);
+    $("verdict").classList.toggle("risk", !summary.verdict?.survives);
     showSentences($("verdict"), summary.sentences ?? []);
     showTable($("members"), (summary.nodes ?? []).map(memberCells));
     showTable($("arbiters"), (summary.arbiters ?? []).map(arbiterCells));
     redraw($("facts"), device ? facts() : [], ([name, value]) => fact(name, value));
-    // Without the mode, only a result shows that heuristics are on.
-    const areOff = heuristicsMode ? heuristicsMode === "off" : device?.Result === "undefined";
-    $("run").hidden = !device || areOff;
+    $("run").hidden = !device || device.Mode === "off";
 }
 
 /** Returns the names and values of the daemon's facts that no table shows. */
 function facts() {
     /** @type {[string, number, boolean][]} */
-    const arbiters = isAdministrator() ? [] : device.Arbiters ?? [];
+    const arbiters = hasSummary() ? [] : device.Arbiters ?? [];
     return [
         ...arbiters.map(([host, port, isConnected]) =>
             ["Arbiter", `${withPort(host, port)}, ${isConnected ? "connected" : "not connected"}`]),
         ["Algorithm", device.Algorithm],
-        ["Heuristics", heuristicsMode === "off" ? "off" : HEURISTICS[device.Result] ?? device.Result],
+        ["Heuristics", heuristicsText(device)],
     ];
+}
+
+/** Describes the properties of the interface `Heuristics`. */
+function heuristicsText(/** @type {Record<string, any>} */ { Mode, Result, LastRun }) {
+    if (Mode === "off") return "off";
+    if (Result === "undefined") return LastRun ? "passive node" : "not run yet";
+    return Result === "pass" ? "passed" : "failed";
 }
 
 /** @param {{id: number, name?: string, member: boolean, votes?: number, device?: string}} node */
@@ -163,28 +153,22 @@ function showTable(/** @type {HTMLElement} */ body, /** @type {string[][]} */ ro
     redraw(body, rows, cells => h("tr", {}, ...cells.map(text => h("td", {}, text))));
 }
 
-const showHistory = queued(async () => {
-    if (isAdministrator()) showEntries(await readHistory(TOOL, status.history_gap), refresh);
-});
-
 /** Shows the findings of the doctor. Without them, shows the most urgent problem. */
 function showProblems() {
-    const examined = currentExamination()?.findings;
+    const examined = isAdministrator() ? examination.value?.findings : undefined;
     /** @type {Finding[]} */
-    const findings = examined ?? (device && !isAdministrator() ? [health()] : status.findings ?? []);
-    /** @type {(Finding|string[])[]} */
-    const items = ["error", "warning"]
-            .flatMap(severity => findings.filter(finding => finding.severity === severity));
-    const passed = findings.filter(({ severity }) => severity === "ok").map(({ text }) => text);
+    const findings = examined ?? (device && !hasSummary() ? [health()] : status.findings ?? []);
+    const ofSeverity = (/** @type {string} */ wanted) => findings.filter(({ severity }) => severity === wanted);
+    const problems = [...ofSeverity("error"), ...ofSeverity("warning")];
     if (examined) {
-        if (!items.length) items.push({ severity: "ok", text: "No problems found." });
-        if (passed.length) items.push(passed);
-    } else if (isAdministrator() || daemon.state === "unread") {
-        items.push({ severity: "none", text: "Checking…" });
-    } else if (!items.length) {
-        items.push(device ? health() : { severity: "none", text: "There is no report from the daemon." });
+        if (!problems.length) problems.push({ severity: "ok", text: "No problems found." });
+    } else if (isAdministrator() && !daemon.status.failure) {
+        problems.push({ severity: "none", text: "Checking…" });
+    } else if (!problems.length) {
+        problems.push(device ? health() : { severity: "none", text: "There is no report from the daemon." });
     }
-    redraw($("findings"), items, item => Array.isArray(item) ? passedChecks(item) : problem(item));
+    const passed = examined ? ofSeverity("ok") : [];
+    showFindings($("findings"), problems, passed, `${count(passed.length, "check")} passed`);
 }
 
 /** Returns the daemon's own judgement as a finding. */
@@ -194,20 +178,27 @@ function health() {
     return { severity, text, remedy };
 }
 
-const problem = (/** @type {Finding} */ { severity, text, remedy }) =>
-    h("li", { className: severity }, text, ...remedy ? [fix(remedy)] : []);
-
-function passedChecks(/** @type {string[]} */ texts) {
-    const summary = `${texts.length} check${texts.length > 1 ? "s" : ""} passed`;
-    const list = h("ul", {}, ...texts.map(text => h("li", {}, text)));
-    return h("li", { className: "none" }, h("details", {}, h("summary", {}, summary), list));
+/** Runs the heuristics and waits for their end. The method returns as soon as they have started. */
+async function runHeuristics() {
+    const before = await daemon.properties("Heuristics");
+    await daemon.command(`${NAME}.Heuristics`, "RunHeuristics");
+    let now = before;
+    while (now.LastRun === before.LastRun && now.Mode !== "off") {
+        await new Promise(resolve => setTimeout(resolve, RUN_POLL_MS));
+        now = await daemon.properties("Heuristics");
+    }
+    refresh();
+    return `The heuristics have finished: ${heuristicsText(now)}.`;
 }
 
-onAction("start", () => $("start").hidden, () => daemon.start());
-onAction("run", () => [device?.InstanceId, $("run").hidden],
-         () => daemon.command(`${NAME}.Heuristics`, "RunHeuristics"));
+onAction("start", { running: "Starting…", subject: () => $("start").hidden, perform: () => daemon.start() });
+onAction("run", {
+    running: "Running heuristics…",
+    subject: () => [device?.InstanceId, $("run").hidden],
+    perform: runHeuristics,
+});
 $("again").addEventListener("click", () => {
-    examination = null;
+    examination.reset();
     refresh();
 });
-daemon.follow(refresh);
+daemon.follow(refresh, show);

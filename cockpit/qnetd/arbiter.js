@@ -1,13 +1,16 @@
 // @ts-check
 import { dropObsoleteErrors, onAction } from "./actions.js";
-import { addEvent, showRefusals } from "./events.js";
+import { addEvent, refusedNodes } from "./events.js";
 import { readHistory, showEntries } from "./history.js";
 import { Daemon, isAdministrator, report, values } from "./host.js";
 import {
-    $, batched, cockpit, fact, fix, h, queued, redraw, showSentences, withPort,
+    $, cockpit, count, fact, h, queued, redraw, showSentences, showText, withPort,
 } from "./page.js";
-import { count, label, lost, read } from "./model.js";
+import { absent, absentStates, label, read } from "./model.js";
 import { draw } from "./picture.js";
+import { showFindings } from "./problems.js";
+import { isNarrow, keepInView } from "./scrolling.js";
+import { Source, update } from "./source.js";
 /** @typedef {import("./model.js").Cluster} Cluster */
 /** @typedef {import("./model.js").Fate} Fate */
 
@@ -16,18 +19,25 @@ const TOOL = "corosync-qnetd-tool";
 const DAY = 86_400_000;
 const MAX_PROBLEMS = 2;
 const NO_TLS = "no TLS";
+/** Age at which the command `clusters` runs again. It is slow, because it reads the history. */
+const KNOWN_MS = 30_000;
 
-const daemon = new Daemon("corosync-qnetd", NAME, ROOT, onSignal);
-/** @type {any} properties of the manager, or null if the daemon is not running or does not respond */
-let manager = null;
+const daemon = new Daemon("corosync-qnetd", NAME, ROOT, onSignal, readManager);
+/** @type {any} properties of the manager, unless the daemon is not running or does not respond */
+let manager;
 /**
  * Report of the command `status`. It has no verdicts without administrative access.
  * @type {{listen?: string, sentences?: string[], clusters?: {name: string, sentence: string}[],
  *   lost_clusters?: {name: string, state: string}[],
  *   history_gap?: unknown,
- *   findings?: {code: string, text: string, remedy: string}[]}}
+ *   findings?: {code: string, text: string, remedy: string, cluster?: string}[]}}
  */
 let status = {};
+/**
+ * The clusters that the arbiter's certificates and files know, which only an administrator can read.
+ * @type {Source<{name: string, state: string}[]>}
+ */
+const known = new Source(async () => (await report(TOOL, "clusters")).clusters ?? [], isAdministrator);
 /**
  * Properties of the clusters, by object path.
  * @type {Map<string, any>}
@@ -62,22 +72,28 @@ const chosen = () => cockpit.location.options.cluster;
 /** Returns the cluster to show. Only the address selects it, so it never changes under the user. */
 const selected = () => fleet.find(cluster => cluster.name === chosen());
 
-const isNarrow = () => matchMedia("(max-width: 50rem)").matches;
-
-/** A cluster that has just left is reported as lost a moment later. */
+/** Whether the page has listed a cluster since it was opened. */
 let hasHadClusters = false;
 
-const update = batched(() => {
-    if (daemon.state === "unread") return;
+/** Returns the connected and the absent clusters, worst first. */
+function readFleet() {
     /** @type {Map<string, any[]>} */
     const members = new Map();
     for (const node of nodes.values()) members.set(node.Cluster, [...members.get(node.Cluster) ?? [], node]);
     const connected = [...clusters.values()].filter(cluster => members.has(cluster.Name))
-            .map(cluster => read(cluster, members.get(cluster.Name) ?? [], manager?.Tls !== "off"));
-    /** @type {string[]} */
-    const lostNames = manager?.LostClusters ?? [];
-    fleet = [...connected, ...lostNames.filter(name => !members.has(name)).map(name => lost(name, status.lost_clusters))]
-            .sort((a, b) => a.rank - b.rank || order.compare(a.name, b.name));
+            .map(cluster => read(cluster, members.get(cluster.Name) ?? [], manager.Tls !== "off"));
+    const ofTools = [...known.value ?? [], ...status.lost_clusters ?? []];
+    const others = [...absentStates(manager.AbsentClusters ?? [], ofTools)]
+            .filter(([name]) => !members.has(name))
+            .map(([name, state]) => absent(name, state));
+    return [...connected, ...others].sort((a, b) => a.rank - b.rank || order.compare(a.name, b.name));
+}
+
+function show() {
+    manager = daemon.facts;
+    status = daemon.status.value ?? {};
+    if (manager && isAdministrator()) known.refreshIfOlder(KNOWN_MS);
+    fleet = manager ? readFleet() : [];
     if (fleet.length && !hasHadClusters) {
         hasHadClusters = true;
         // A wide window has room for the worst cluster, so the page opens with it.
@@ -85,56 +101,55 @@ const update = batched(() => {
         if (chosen() === undefined && !isNarrow()) cockpit.location.replace([], { cluster: name });
     }
     const size = `${count(fleet.length, "cluster")}, ${count(nodes.size, "node")}`;
-    $("daemon").textContent = manager
+    showText($("daemon"), manager
         ? `${size} · listening on ${endpoint(manager.Listen)} · version ${manager.Version}`
-        : daemon.absence();
+        : daemon.absence());
     $("start").hidden = daemon.state !== "stopped" || !!status.listen;
     $("arbiter").hidden = false;
     $("fleet").hidden = $("live").hidden = !manager;
-    showStatus();
-    showRefusals();
-    showAlerts();
-    showFleet();
-    showCluster();
-    showHistoryFrame();
+    keepInView(chosen(), () => {
+        showStatus();
+        showAlerts();
+        showFleet();
+        showCluster();
+        showHistory();
+    });
     if (toDisconnect && !isConnected(toDisconnect)) dialog.close();
     dropObsoleteErrors();
-});
+}
 
-/** Reads the manager. Signals keep the other objects current, unless some were missed. */
-const readDaemon = queued(async () => {
-    manager = await daemon.read(async hasMissedSignals => {
-        const properties = await daemon.properties("Manager");
-        if (hasMissedSignals) {
-            // Unlike `await`, Cockpit's `then` runs before the signals that follow the reply.
-            await daemon.call("org.freedesktop.DBus.ObjectManager", "GetManagedObjects")
-                    .then(([objects]) => replaceObjects(objects));
-        }
-        return properties;
-    });
-    if (!manager) replaceObjects({});
-    update();
-});
-
-const readStatus = queued(async () => {
-    status = await report(TOOL, "status");
-    update();
-});
+/**
+ * Reads the manager. Signals keep the other objects current, unless some were missed.
+ * @param {boolean} hasMissedSignals
+ * @returns {Promise<any>}
+ */
+async function readManager(hasMissedSignals) {
+    // This call comes first, because it could time out while Cockpit digests many objects.
+    const properties = await daemon.properties("Manager");
+    if (hasMissedSignals) {
+        // Unlike `await`, Cockpit's `then` runs before the signals that follow the reply.
+        await daemon.call("org.freedesktop.DBus.ObjectManager", "GetManagedObjects")
+                .then(([objects]) => replaceObjects(objects));
+    }
+    return properties;
+}
 
 function refresh() {
-    readDaemon();
-    readStatus();
-    showHistory();
+    daemon.refresh();
+    history.refresh();
     simulateAgain();
 }
 
+/** Shows the verdict and the problems, starting with those of the chosen cluster. */
 function showStatus() {
-    const { sentences = [], findings = [] } = status;
-    // Without clusters, the page has its own instructions.
-    showSentences($("summary"), manager && !fleet.length ? [] : sentences);
-    const problems = findings.filter(({ remedy }) => remedy);
-    redraw($("problems"), problems.slice(0, MAX_PROBLEMS),
-           ({ text, remedy }) => h("li", {}, text, fix(remedy)));
+    const { sentences = [], findings = [], clusters = [], lost_clusters: lost = [] } = status;
+    // Without clusters, the verdict only says how to add one.
+    showSentences($("summary"), manager && !clusters.length && !lost.length ? [] : sentences);
+    const isOwn = (/** @type {{cluster?: string}} */ { cluster }) => Number(!!cluster && cluster === chosen());
+    const problems = [...findings.filter(({ remedy }) => remedy), ...refusedNodes()]
+            .sort((a, b) => isOwn(b) - isOwn(a));
+    const others = problems.splice(MAX_PROBLEMS);
+    showFindings($("problems"), problems, others, count(others.length, "more problem"));
 }
 
 function showAlerts() {
@@ -166,7 +181,7 @@ function showFleet() {
     }).filter(({ name, state }) => `${name} ${state}`.toLowerCase().includes(wanted));
     $("empty").hidden = rows.length > 0 || !fleet.length;
     $("filter").hidden = !fleet.length;
-    $("first").hidden = hasHadClusters;
+    $("first").hidden = hasHadClusters || isAdministrator() && !known.value;
     redraw($("clusters"), rows, ({ name, partitions, rank, state, isCurrent }) => {
         const groups = partitions.map(({ members, fate }) => h("span", { className: `group ${fate}` },
             ...members.map(({ connected }) => h("i", { className: connected ? "" : "apart" }))));
@@ -197,38 +212,42 @@ function showCluster() {
     const room = $("picture").clientWidth;
     redraw($("picture"), isLost ? [] : [[partitions, room, !!whatIf]],
            () => draw(partitions, room, whatIf ? move : undefined));
-    // Not set again while it is the same: screen readers would repeat it.
-    const why = whatIf ? whatIf.why ?? "…" : cluster.why;
-    redraw($("why"), [why], text => h("span", {}, text));
+    showText($("why"), whatIf ? whatIf.why ?? "…" : cluster.why);
     const rows = cluster.nodes.map(node => [node.Cluster, node.NodeId, cluster.names[node.NodeId], node.Address, node.Protection, node.Heuristics]);
     redraw($("nodes"), rows, ([name, id, host, address, protection, heuristics]) => {
         const button = h("button", { type: "button" }, "Disconnect…");
         button.dataset.key = `disconnect ${id} of ${name}`;
-        button.addEventListener("click", () => confirmDisconnect({ cluster: name, id, address }, host));
+        button.addEventListener("click", () => confirmDisconnect({ cluster: name, id, address, host }));
         return h("tr", {}, h("td", {}, host ? `${host} (${id})` : String(id)), h("td", {}, endpoint(address)), h("td", { className: protection }, PROTECTION[protection]),
                  h("td", { className: heuristics }, HEURISTICS[heuristics]), h("td", {}, button));
     });
 }
 
-/** @typedef {{cluster: string, id: number, address: string}} Connection */
+/** @typedef {{cluster: string, id: number, address: string, host?: string}} Connection */
 
 const dialog = /** @type {HTMLDialogElement} */ ($("confirm"));
 /** @type {Connection|null} the subject of the open dialog */
 let toDisconnect = null;
 
-const isConnected = (/** @type {Connection} */ { cluster, id, address }) => [...nodes.values()]
+const isConnected = (/** @type {Connection} */ { cluster, id, address }) => !!manager && [...nodes.values()]
         .some(node => node.Cluster === cluster && node.NodeId === id && node.Address === address);
 
-/**
- * Opens the dialog that asks whether to close a connection.
- * @param {Connection} connection
- * @param {string} [host] name of the node
- */
-function confirmDisconnect(connection, host) {
-    const { cluster, id } = toDisconnect = connection;
-    const node = host ? `${host} (node ${id})` : `node ${id}`;
-    $("question").textContent = `Disconnect ${node} of cluster "${cluster}"?`;
+const describe = (/** @type {Connection} */ { cluster, id, host }) =>
+    `${host ? `${host} (node ${id})` : `node ${id}`} of cluster "${cluster}"`;
+
+/** Opens the dialog that asks whether to close a connection. */
+function confirmDisconnect(/** @type {Connection} */ connection) {
+    toDisconnect = connection;
+    $("question").textContent = `Disconnect ${describe(connection)}?`;
     dialog.showModal();
+}
+
+async function disconnect() {
+    const connection = toDisconnect;
+    if (!connection) return;
+    await daemon.command(MANAGER, "DisconnectNode", connection.cluster, connection.id);
+    if (connection === toDisconnect) dialog.close();
+    return `Disconnected ${describe(connection)}. The node may have reconnected already.`;
 }
 
 /** Shortens the address of an IPv4 client of an IPv6 socket. */
@@ -242,33 +261,25 @@ const PROTECTION = { plain: "no TLS", encrypted: "TLS, no certificate", verified
 /** @type {Record<string, string>} */
 const HEURISTICS = { undefined: "–", pass: "passed", fail: "failed" };
 
-/** The cluster and the level of access to which the shown history belongs. */
-let historySubject = "";
+/**
+ * The lasting history. With limited access, the daemon's latest decisions replace it.
+ * @type {Source<import("./history.js").History>}
+ */
+const history = new Source(async () => {
+    const name = chosen();
+    if (isAdministrator()) return readHistory(TOOL, status.history_gap, ...name === undefined ? [] : [name]);
+    return { entries: manager && name !== undefined ? await decisions(name) : [], hasOlder: false };
+}, () => [chosen(), isAdministrator() ? "file" : !!manager]);
 
-const currentSubject = () => JSON.stringify([chosen(), isAdministrator()]);
-
-/** Shows the title of the history, and empties a history that belongs to something else. */
-function showHistoryFrame() {
+function showHistory() {
     const name = chosen();
     $("past").hidden = !isAdministrator() && !(manager && name !== undefined);
     $("own").hidden = !isAdministrator() || name === undefined;
-    if (historySubject === currentSubject()) return;
-    historySubject = currentSubject();
     const kind = isAdministrator() ? "History of" : "Latest decisions about";
     $("history-title").textContent = `${kind} ${name ?? "this arbiter"}`;
-    $("history").replaceChildren();
-    $("cut").hidden = $("totals").hidden = true;
-    showHistory();
+    history.refreshIfOlder(Infinity);
+    showEntries(history);
 }
-
-/** Shows the lasting history. With limited access, shows the daemon's latest decisions instead. */
-const showHistory = queued(async () => {
-    const [name, subject] = [chosen(), currentSubject()];
-    const past = isAdministrator()
-        ? await readHistory(TOOL, status.history_gap, ...name === undefined ? [] : [name])
-        : { entries: manager && name !== undefined ? await decisions(name) : [], hasOlder: false };
-    if (subject === historySubject) showEntries(past, refresh);
-});
 
 /** Returns the latest decisions with a new result, newest first. */
 async function decisions(/** @type {string} */ cluster) {
@@ -277,7 +288,7 @@ async function decisions(/** @type {string} */ cluster) {
     /** @type {{decisions?: {at_ms: number, finding: {seen: string}}[], sentences?: string[]}} */
     const { decisions = [], sentences = [] } = JSON.parse(json);
     const results = decisions
-            .map(({ at_ms, finding }, i) => ({ at_ms, finding, sentence: sentences[i] ?? "" }))
+            .map(({ at_ms, finding }, i) => ({ at_ms, finding, sentences: [sentences[i] ?? ""] }))
             .filter(({ finding }) => ["partition", "nobody"].includes(finding.seen));
     const resultOf = (/** @type {number} */ i) => JSON.stringify(results[i]?.finding);
     return results.filter((_, i) => resultOf(i) !== resultOf(i - 1)).slice(-8).reverse();
@@ -356,14 +367,20 @@ $("what-if").addEventListener("click", () => {
     simulate(cluster.name, cluster.partitions.map(partition => partition.members.map(member => member.id)),
              members.filter(member => !member.connected).map(member => member.id));
 });
-onAction("start", () => $("start").hidden, () => daemon.start());
-onAction("reload", () => [manager?.InstanceId, manager?.Certificates],
-         () => daemon.command(MANAGER, "ReloadCertificates"));
-onAction("disconnect", () => toDisconnect, async () => {
-    const connection = toDisconnect;
-    if (!connection) return;
-    await daemon.command(MANAGER, "DisconnectNode", connection.cluster, connection.id);
-    if (connection === toDisconnect) dialog.close();
+onAction("start", { running: "Starting…", subject: () => $("start").hidden, perform: () => daemon.start() });
+onAction("reload", {
+    running: "Reloading…",
+    subject: () => [manager?.InstanceId, manager?.Certificates],
+    perform: async () => {
+        await daemon.command(MANAGER, "ReloadCertificates");
+        return "The arbiter is reloading its certificates. The live events show the result.";
+    },
+});
+onAction("disconnect", {
+    running: "Disconnecting…",
+    subject: () => toDisconnect,
+    perform: disconnect,
+    resultAfter: $("details"),
 });
 $("cancel").addEventListener("click", () => dialog.close());
 dialog.addEventListener("close", () => {
@@ -412,9 +429,7 @@ function onSignal(path, type, signal, args) {
 
 cockpit.addEventListener("locationchanged", () => {
     dialog.close();
-    // A narrow window shows the list or the cluster, and would keep its position in the other one.
-    if (isNarrow()) scrollTo(0, 0);
     update();
 });
 addEventListener("resize", update);
-daemon.follow(refresh);
+daemon.follow(refresh, show);

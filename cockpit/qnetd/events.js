@@ -2,10 +2,9 @@
 /** The live events of the arbiter, and the clients that it keeps refusing. */
 import { entry } from "./history.js";
 import { values } from "./host.js";
-import { count } from "./model.js";
-import { $, fix, h, redraw } from "./page.js";
+import { $, count } from "./page.js";
 
-const MAX_EVENTS = 50, MAX_REFUSALS = 2;
+const MAX_EVENTS = 50;
 /** Time within which a running node repeats a failed attempt. */
 const RETRY_MS = 60_000;
 
@@ -39,17 +38,17 @@ export function addEvent(/** @type {string} */ signal, /** @type {any[]} */ args
         refusals.set(client, { cluster, reason, sentence, last: Date.now() });
     }
     $("events").querySelector(".none")?.remove();
-    $("events").prepend(entry({ at_ms: time / 1000, sentence }));
+    $("events").prepend(entry({ at_ms: time / 1000, sentences: [sentence] }));
     while ($("events").children.length > MAX_EVENTS) $("events").lastElementChild?.remove();
 }
 
-/** Shows the refused nodes as problems. A client that has named no cluster is not a node. */
-export function showRefusals() {
+/** Returns the refused nodes as problems. A client that has named no cluster is not a node. */
+export function refusedNodes() {
     for (const [client, { last }] of refusals) {
         if (Date.now() - last > RETRY_MS) refusals.delete(client);
     }
-    const ofNodes = [...refusals.values()].filter(({ cluster }) => cluster);
-    const sentences = ofNodes.slice(0, MAX_REFUSALS).map(({ sentence }) => sentence);
     const remedy = "run corosync-qnetd-tool doctor, which lists all refused clients with their fixes";
-    redraw($("refused"), sentences, text => h("li", {}, text, fix(remedy)));
+    return [...refusals.values()]
+            .filter(({ cluster }) => cluster)
+            .map(({ cluster, sentence }) => ({ cluster, text: sentence, remedy }));
 }

@@ -1,5 +1,6 @@
 // @ts-check
 /** Partitions of the clusters, derived from the properties of their D-Bus objects. */
+import { count } from "./page.js";
 
 /**
  * @typedef {Record<number, string>} Names names that identify a node, by its id
@@ -78,17 +79,36 @@ export function read(cluster, nodes, tls) {
 const hasReported = (/** @type {any} */ node) => node.Membership.length > 0;
 
 /**
+ * Ranks of the states of `corosync-qnetd-tool clusters` in which no node is connected.
+ * @type {Record<string, number>}
+ */
+const ABSENT = { lost: 0, "not-connected": 3, "shut-down": 3, revoked: 3, enrolled: 6 };
+
+/**
+ * Returns the state of each cluster without a connected node, by its name.
+ * @param {[string, string][]} ofDaemon its property `AbsentClusters`
+ * @param {{name: string, state: string}[]} ofTools what the tools add from certificates and files
+ */
+export function absentStates(ofDaemon, ofTools) {
+    const states = new Map(ofDaemon);
+    for (const { name, state } of ofTools) {
+        // The daemon's states are more recent, but it does not know which clusters are revoked.
+        const isAdded = ["not-connected", "enrolled"].includes(state) && !states.has(name);
+        if (isAdded || state === "revoked") states.set(name, state);
+    }
+    return states;
+}
+
+/**
  * Returns a cluster that has no connected node, and therefore no object.
  * @param {string} name
- * @param {{name: string, state: string}[]} [missed] `lost_clusters` of `status --json`, which needs administrative access
+ * @param {string} state
  * @returns {Cluster}
  */
-export function lost(name, missed = []) {
-    const state = missed.find(cluster => cluster.name === name)?.state ?? "no node connected";
-    const rank = ["shut-down", "revoked"].includes(state) ? 3 : 0;
+export function absent(name, state) {
     const why = "No node of this cluster is connected to this arbiter.";
     const empty = { partitions: [], nodes: [], names: {}, plain: false };
-    return { name, why, rank, state: state.replace("-", " "), ...empty };
+    return { name, why, rank: ABSENT[state], state: state.replace("-", " "), ...empty };
 }
 
 /**
@@ -103,6 +123,3 @@ function unique(names = []) {
 
 /** Returns the name of a node, or its id. */
 export const label = (/** @type {Names} */ names, /** @type {number} */ id) => names[id] ?? String(id);
-
-/** Returns “1 node” or “3 nodes”. */
-export const count = (/** @type {number} */ number, /** @type {string} */ thing) => `${number} ${thing}${number === 1 ? "" : "s"}`;

@@ -3,12 +3,18 @@
 /** @typedef {import("./model.js").Partition} Partition */
 
 const RADIUS = 20, GAP = 12, PADDING = 14, TOP = 136;
-/** Longest name below a node. Longer ones lose their start, because names of one cluster often differ at the end. */
-const LETTERS = 12;
+/** Height of a line of the name below a node. */
+const LINE = 14;
 const FATE = { vote: "has the vote", refused: "no vote", waiting: "waiting", silent: "no contact" };
 
 /** Omits the domain of a name. An IP address has none. */
 const hostOf = (/** @type {string} */ name) => /^[\d.]+$/.test(name) ? name : name.split(".")[0];
+
+/**
+ * Breaks a name into lines that fit below a node, if possible after a separator. It is never
+ * shortened, because the names of one cluster can differ in any part.
+ */
+const linesOf = (/** @type {string} */ name) => name.match(/.{1,13}$|.{1,12}[-._]|.{1,13}/gu) ?? [];
 
 /** @param {string} tag @param {Record<string, any>} attributes @param {(Node|string)[]} children */
 function make(tag, attributes, ...children) {
@@ -27,10 +33,12 @@ function make(tag, attributes, ...children) {
  */
 export function draw(partitions, room, moved) {
     const space = room < 480 ? 12 : 36;
-    const hasNames = partitions.some(({ members }) => members.some(({ id, label }) => label !== String(id)));
-    const hosts = partitions.flatMap(({ members }) => members.map(({ label }) => hostOf(label)));
-    const areHostsDistinct = new Set(hosts).size === hosts.length;
-    const [across, down] = [2 * RADIUS + GAP + (hasNames ? 32 : 0), 2 * RADIUS + GAP + (hasNames ? 12 : 0)];
+    const all = partitions.flatMap(({ members }) => members);
+    const areHostsDistinct = new Set(all.map(({ label }) => hostOf(label))).size === all.length;
+    const names = new Map(all.map(({ id, label }) =>
+        [id, label === String(id) ? [] : linesOf(areHostsDistinct ? hostOf(label) : label)]));
+    const lines = Math.max(...[...names.values()].map(name => name.length));
+    const [across, down] = [2 * RADIUS + GAP + (lines ? 36 : 0), 2 * RADIUS + GAP + lines * LINE];
     /** @type {number[][]} */
     let [columns, widths, slots] = [[], [], []];
     let width = Infinity;
@@ -69,8 +77,8 @@ export function draw(partitions, room, moved) {
             const contact = connected ? "connected to the arbiter" : "not connected to the arbiter";
             const node = make("g", { class: `node ${fate} ${connected ? "" : "apart"}`, transform: `translate(${cx} ${cy})`, "data-key": `node ${id}` },
                               make("title", {}, `${label === String(id) ? `Node ${id}` : `${label} (node ${id})`}: ${contact}`), make("circle", { r: RADIUS }), make("text", { y: 5 }, String(id)));
-            const host = areHostsDistinct ? hostOf(label) : label;
-            if (label !== String(id)) node.append(make("text", { class: "name", y: RADIUS + 14 }, host.length > LETTERS ? `…${host.slice(1 - LETTERS)}` : host));
+            const name = names.get(id)?.map(line => make("tspan", { x: 0, dy: LINE }, line)) ?? [];
+            if (name.length) node.append(make("text", { class: "name", y: RADIUS }, ...name));
             if (moved) {
                 node.setAttribute("tabindex", "0");
                 node.setAttribute("role", "button");

@@ -1,10 +1,13 @@
 // @ts-check
 /** The sources of both pages: the user's access, the tools, and a daemon on the system bus. */
-import { $, POLL_MS, cockpit } from "./page.js";
+import { $, cockpit } from "./page.js";
+import { Source, follow, update } from "./source.js";
 
+/** Time after which the host ends a call, so that the page can make the next one. */
 const TIMEOUT_MS = 10_000;
 
-const superuser = cockpit.dbus(null, { bus: "internal" }).proxy("cockpit.Superuser", "/superuser");
+const bridge = cockpit.dbus(null, { bus: "internal" });
+const superuser = bridge.proxy("cockpit.Superuser", "/superuser");
 
 /** Whether the user is root, or has turned on administrative access. */
 export const isAdministrator = () =>
@@ -15,6 +18,7 @@ export const isAdministrator = () =>
 /**
  * Runs a command of a tool, and returns its report. The report is empty if the tool prints none.
  * It has no findings about missing permissions, because the page mentions limited access once.
+ * Its fixes do not refer to "this command", because the user has not run one.
  * @param {string} tool
  * @param {string} command
  * @param {string[]} args
@@ -28,7 +32,7 @@ export async function report(tool, command, ...args) {
             .catch(() => {});
     try {
         /** @type {{findings?: Finding[]}} */
-        const reply = JSON.parse(text);
+        const reply = JSON.parse(text.replaceAll("run this command again", "check again"));
         reply.findings &&= reply.findings.filter(({ code }) => code !== "no-permission");
         return reply;
     } catch {
@@ -54,11 +58,6 @@ export const values = (/** @type {Record<string, {v: any}>} */ properties) =>
 
 /** A daemon on the system bus. The daemon and the bus may start and stop while the page is open. */
 export class Daemon {
-    /**
-     * Result of the last read. It is `unknown` if the daemon or the bus has not responded.
-     * @type {"unread"|"running"|"stopped"|"unknown"}
-     */
-    state = "unread";
     /** @type {any} Cockpit's client for the bus itself */
     #bus = null;
     /** @type {any} Cockpit's client for the running daemon */
@@ -66,36 +65,69 @@ export class Daemon {
     /** @type {any} the client with which the last read has succeeded */
     #readWith;
     #refresh = () => {};
+    #source;
 
     /**
      * @param {string} service name of its unit
      * @param {string} name bus name
      * @param {string} root path of its main object
      * @param {(path: string, type: string, signal: string, args: any[]) => void} onSignal
+     * @param {(hasMissedSignals: boolean) => Promise<any>} read returns the daemon's `facts`
      */
-    constructor(service, name, root, onSignal) {
+    constructor(service, name, root, onSignal, read) {
         this.service = service;
         this.name = name;
         this.root = root;
         this.onSignal = onSignal;
+        this.#source = new Source(() => this.#read(read));
+        /** Report of the command `status`, which is complete only for an administrator. */
+        this.status = new Source(() => report(`${service}-tool`, "status"), isAdministrator);
+    }
+
+    /** The daemon's properties, unless it is stopped or has not responded. */
+    get facts() {
+        return this.#source.value;
+    }
+
+    /** @returns {"unread"|"running"|"stopped"|"unknown"} */
+    get state() {
+        if (this.#source.failure) return "unknown";
+        if (this.facts === undefined) return "unread";
+        return this.facts ? "running" : "stopped";
+    }
+
+    /** Reads the daemon's properties and its `status` again. */
+    refresh() {
+        this.#source.refresh();
+        this.status.refresh();
     }
 
     /**
-     * Calls `refresh` now and whenever the daemon or the user's access changes. It also polls,
-     * because no signal announces the findings of the tools, or that the daemon has hung.
-     * @param {() => void} refresh
+     * Starts the page. It is refreshed regularly, and when the daemon or the user's access changes.
+     * @param {() => void} refresh reads the page's sources
+     * @param {() => void} show draws the page, apart from the frame that both pages share
      */
-    follow(refresh) {
+    follow(refresh, show) {
         this.#refresh = refresh;
+        const showAll = () => {
+            const failure = this.#source.failure ?? this.status.failure;
+            const text = failure ? `This page cannot read the state of ${this.service}: ${failure}` : "";
+            // Screen readers would repeat a text that is set again.
+            if ($("stale").textContent !== text) $("stale").textContent = text;
+            $("stale").hidden = !failure;
+            $("limited").hidden = isAdministrator();
+            // A page that was hidden keeps its layout and its position until it has been read again.
+            document.body.classList.toggle("unread", this.state === "unread");
+            if (this.state !== "unread") show();
+        };
+        const ping = () => bridge.call("/superuser", "org.freedesktop.DBus.Properties", "GetAll",
+                                       ["cockpit.Superuser"]);
         superuser.wait(() => {
-            const onAccess = () => {
-                $("limited").hidden = isAdministrator();
+            superuser.addEventListener("changed", () => {
                 refresh();
-            };
-            superuser.addEventListener("changed", onAccess);
-            cockpit.addEventListener("visibilitychange", refresh);
-            setInterval(() => cockpit.hidden || refresh(), POLL_MS);
-            onAccess();
+                update();
+            });
+            follow({ refresh, show: showAll }, ping);
         });
     }
 
@@ -154,9 +186,9 @@ export class Daemon {
     }
 
     /** Starts the unit. */
-    start() {
+    async start() {
         const options = { superuser: "try", err: "message" };
-        return cockpit.spawn(["systemctl", "start", this.service], options);
+        await cockpit.spawn(["systemctl", "start", this.service], options);
     }
 
     /** Returns the properties of an interface of the main object. */
@@ -167,38 +199,31 @@ export class Daemon {
     }
 
     /**
-     * Sets `state`, and returns the result of `read`.
-     * @template T
-     * @param {(hasMissedSignals: boolean) => Promise<T>} read
-     * @returns {Promise<T|null>} null unless the daemon is running and has responded
+     * Returns the result of `read`, or null if the daemon is not running.
+     * @param {(hasMissedSignals: boolean) => Promise<any>} read
+     * @returns {Promise<any>}
      */
-    async read(read) {
-        let client, result = null;
+    async #read(read) {
+        let client;
         try {
-            if (await this.#hasOwner()) {
-                client = this.#connect();
-                result = await read(client !== this.#readWith);
-                this.#readWith = client;
-            }
-            this.state = client ? "running" : "stopped";
+            if (!await this.#hasOwner()) return null;
+            client = this.#connect();
+            const result = await read(client !== this.#readWith);
+            this.#readWith = client;
+            return result;
         } catch (error) {
             // The daemon has just stopped or restarted.
-            if (client && client !== this.#client) return this.read(read);
+            if (client && client !== this.#client) return this.#read(read);
             // A client that has lost the bus would never work again.
             this.#disconnect();
             this.#bus?.close();
             this.#bus = null;
-            this.state = "unknown";
-            $("stale").textContent = `This page cannot read the state of ${this.service}: `
-                + /** @type {any} */ (error).message;
+            throw error;
         }
-        $("stale").hidden = this.state !== "unknown";
-        return result;
     }
 
-    /** Returns the line below the page's heading, for a daemon that has not been read. */
+    /** Returns the line below the page's heading, for a daemon without `facts`. */
     absence() {
-        if (this.state === "unread") return "Connecting…";
         if (this.state === "unknown") return `The state of ${this.service} is unknown.`;
         return `${this.service} is not running, or its D-Bus interface is disabled.`;
     }

@@ -11,15 +11,26 @@ export const cockpit = /** @type {any} */ (window).cockpit;
 export const $ = (/** @type {string} */ id) => /** @type {HTMLElement} */ (document.getElementById(id));
 
 /**
- * Creates an element. Text is never parsed as HTML.
+ * Creates an element. Text is never parsed as HTML, and never breaks inside the port of an address.
  * @param {string} tag
  * @param {Record<string, any>} [properties]
  * @param {(Node|string)[]} children
  */
 export function h(tag, properties = {}, ...children) {
     const element = Object.assign(document.createElement(tag), properties);
-    element.append(...children);
+    element.append(...children.flatMap(child => typeof child === "string" ? keepPorts(child) : [child]));
     return element;
+}
+
+/**
+ * Splits a text, and wraps its ports in elements.
+ * @param {string} text
+ * @returns {(Node|string)[]}
+ */
+function keepPorts(text) {
+    const port = (/** @type {string} */ textContent) =>
+        Object.assign(document.createElement("bdi"), { className: "port", textContent });
+    return text.split(/(:\d{3,5}\b)/).map((part, i) => i % 2 ? port(part) : part);
 }
 
 /**
@@ -87,11 +98,16 @@ export function queued(task) {
     };
 }
 
+/** Returns “1 node” or “3 nodes”. */
+export const count = (/** @type {number} */ number, /** @type {string} */ thing) => `${number} ${thing}${number === 1 ? "" : "s"}`;
+
 /** Formats a host with its port. An IPv6 address gets brackets. */
 export const withPort = (/** @type {string} */ host, /** @type {number|string} */ port) => `${host.includes(":") ? `[${host}]` : host}:${port}`;
 
-/** Shows how to fix a problem. */
-export const fix = (/** @type {string} */ remedy) => h("p", { className: "fix" }, `Fix: ${remedy}`);
+/** Shows a text in an element. An unchanged text is not set again, or screen readers would repeat it. */
+export function showText(/** @type {HTMLElement} */ parent, /** @type {string} */ text) {
+    redraw(parent, [text], () => h("span", {}, text));
+}
 
 /** Shows a list of sentences as paragraphs. */
 export function showSentences(/** @type {HTMLElement} */ parent, /** @type {string[]} */ texts) {

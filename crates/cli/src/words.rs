@@ -116,7 +116,7 @@ mod tests {
         );
         assert_eq!(
             finding(&unnamed, &decision.finding),
-            "partition 1 gets the vote: this version does not recognise the reason"
+            "partition 1 is chosen for the vote: this version does not recognise the reason"
         );
         let ended = json!({"name": "a", "pass": false, "end": "later", "status": null, "signal": null, "error": null,
             "took_ms": 1, "stderr": []});

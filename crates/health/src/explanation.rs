@@ -145,7 +145,8 @@ pub fn trigger(names: &NodeNames, trigger: Trigger, by: Option<NodeId>) -> Strin
     }
 }
 
-/// Describes the result of a decision in a few words.
+/// Describes the result of a decision in a few words. The chosen partition may still have to wait
+/// for the vote.
 pub fn finding(names: &NodeNames, finding: &Finding) -> String {
     match finding {
         Finding::NotJudged => "nothing to decide".to_owned(),
@@ -163,7 +164,7 @@ pub fn finding(names: &NodeNames, finding: &Finding) -> String {
             };
             let labels: Vec<String> = nodes.iter().map(label).collect();
             format!(
-                "partition {} gets the vote: {}",
+                "partition {} is chosen for the vote: {}",
                 labels.join(", "),
                 why.clause()
             )

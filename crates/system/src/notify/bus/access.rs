@@ -18,7 +18,7 @@ use zbus::{Connection, fdo::Error};
 pub async fn authorize(call: &Call, action: &str) -> fdo::Result<()> {
     let connection = &call.connection;
     let header = call.header();
-    let denied = |why: &str| Error::AccessDenied(format!("{action}: {why}"));
+    let denied = |why: &str| Error::AccessDenied(format!("{why} (action {action})"));
     let sender = header
         .sender()
         .ok_or_else(|| denied("the message has no sender"))?;

@@ -131,6 +131,21 @@ impl Browser {
         ));
     }
 
+    /// Starts to record whether the visible text ever matches a regular expression of JavaScript.
+    pub(crate) fn watch_for(&mut self, pattern: &str) {
+        let script = format!(
+            "window.matched = false;
+            new MutationObserver(() => matched ||= {pattern}.exec(document.body.innerText)?.input ?? false)
+                .observe(document.body, {{subtree: true, childList: true, attributes: true}}), true"
+        );
+        assert_eq!(self.run(&script), json!(true));
+    }
+
+    /// Fails if the text has matched since [`Self::watch_for`].
+    pub(crate) fn assert_never_matched(&mut self) {
+        assert_eq!(self.run("matched"), json!(false));
+    }
+
     /// Returns the position of the centre of an element.
     pub(crate) fn centre(&mut self, selector: &str) -> [f64; 2] {
         let script = format!(
@@ -203,6 +218,16 @@ pub(crate) fn shows(selector: &str, text: &str) -> String {
         "(it => it.checkVisibility() && it.textContent.includes({}))
             (document.querySelector({selector:?}))",
         json!(text)
+    )
+}
+
+/// Returns a script that tests whether the elements that match `selector` have exactly these texts.
+pub(crate) fn has_texts(selector: &str, texts: &[impl Clone + Into<Value>]) -> String {
+    format!(
+        "JSON.stringify([...document.querySelectorAll({selector:?})]
+            .filter(it => it.checkVisibility()).map(it => it.textContent))
+            === JSON.stringify({})",
+        Value::from(texts)
     )
 }
 

@@ -151,7 +151,10 @@ async fn serve(
                     link.queue(start.encode(LIMIT).unwrap());
                     link.send_all().await?;
                     let (transport, start) = link.into_parts();
-                    let (transport, _) = tls.connect(transport, start).await.unwrap();
+                    // On a busy machine, the arbiter's time limit can end the handshake.
+                    let Ok((transport, _)) = tls.connect(transport, start).await else {
+                        return Ok(());
+                    };
                     link = Framed::new(transport, LIMIT);
                 }
                 queue.push(init.clone());

@@ -1,6 +1,6 @@
 //! Tests the layout and the controls of the Cockpit pages in a browser.
 
-use crate::browser::shows;
+use crate::browser::{has_texts, shows};
 use crate::cockpit_host::{arbiter_with, gain_access, is_inside, open, start_nodes, url};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::json;
@@ -109,14 +109,67 @@ fn phone_opens_cluster_at_its_top() {
     browser.click("#back", 1);
     browser.until_shown("#clusters", "c29");
     browser.until("scrollTo(0, document.body.scrollHeight), scrollY > 500");
-    browser.click("#clusters [data-key=c29]", 1);
-    browser.until_shown("#name", "c29");
+    let row = "#clusters [data-key=c22]";
+    let [_, place] = browser.centre(row);
+    browser.click(row, 1);
+    browser.until_shown("#name", "c22");
     assert_eq!(browser.run("scrollY"), json!(0));
+    browser.run("history.back()");
+    browser.until_shown("#clusters", "c22");
+    let [_, new_place] = browser.centre(row);
+    assert!((new_place - place).abs() < 2.0, "{place} {new_place}");
+    browser.click(row, 1);
+    browser.until_shown("#name", "c22");
 
     let swipe = "getComputedStyle(document.querySelector('#picture svg')).touchAction";
     assert_eq!(browser.run(swipe), json!("auto"));
     browser.click("#what-if", 1);
     browser.until(&format!("{swipe} === 'none'"));
+}
+
+#[test]
+fn chosen_cluster_comes_into_view() {
+    if !is_inside("cockpit::chosen_cluster_comes_into_view") {
+        return;
+    }
+    let (_bus, _testbed, _clusters) = arbiter_with(&[("prod", 8), ("shop", 8)]);
+    let (mut browser, _cockpit) = open("qnetd", "?cluster=prod");
+    browser.resize(1280, 400);
+    browser.until_shown("#clusters", "shop");
+    browser.until("scrollTo(0, document.body.scrollHeight), scrollY > 400");
+    assert!(browser.centre("#name")[1] < 0.0);
+    browser.click("#clusters [data-key=shop]", 1);
+    browser.until_shown("#name", "shop");
+    let [_, y] = browser.centre("#name");
+    assert!((0.0..200.0).contains(&y), "{y}");
+}
+
+#[test]
+fn long_names_and_ports_stay_whole() {
+    if !is_inside("cockpit::long_names_and_ports_stay_whole") {
+        return;
+    }
+    let (_bus, mut testbed, mut clusters) = arbiter_with(&[]);
+    clusters.prefix = "frankfurt-hypervisor-0";
+    clusters.add("prod", 2);
+    start_nodes(&mut testbed);
+    let (mut browser, _cockpit) = open("qnetd", "?cluster=prod");
+    browser.resize(320, 760);
+    let names = ["frankfurt-hypervisor-01", "frankfurt-hypervisor-02"];
+    browser.until(&has_texts("#picture .name", &names));
+
+    browser.open_window(&url("qdevice", ""));
+    let _root = gain_access(&mut browser);
+    let port = format!(":{}", testbed.address().port());
+    browser.until_shown("#arbiters .port", &port);
+    for width in (200..400).step_by(10) {
+        browser.resize(width, 760);
+        let lines = "document.querySelector('#arbiters .port').getClientRects().length";
+        assert_eq!(browser.run(lines), json!(1), "{width}");
+    }
+    browser.until_shown("#totals", "loopback");
+    let fits = "document.documentElement.scrollWidth <= innerWidth";
+    assert_eq!(browser.run(fits), json!(true));
 }
 
 #[test]

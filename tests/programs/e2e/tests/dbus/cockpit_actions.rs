@@ -1,11 +1,16 @@
 //! Tests that the buttons of the Cockpit pages act on what the user chose, and their errors.
 
 use crate::browser::{Browser, shows};
-use crate::bus::{start_bus, wait_for};
-use crate::cockpit_host::{arbiter_with, gain_access, is_inside, open, run_nodes, start_nodes};
+use crate::bus::{has_owner, start_bus, wait_for};
+use crate::cockpit_host::{
+    arbiter_with, gain_access, is_inside, open, run_nodes, set_heuristics, start_nodes, url,
+};
+use crate::polkit::start_polkit;
 use crate::testbed;
+use bed::bus::POLKITD;
 use bed::script::install;
 use e2e::stage::{Signal, Testbed};
+use rustix::process::{Pid, kill_process};
 use serde_json::json;
 use std::fs;
 use std::path::Path;
@@ -90,6 +95,65 @@ fn refused_disconnect_leaves_no_error() {
     assert_eq!(disconnections(&testbed), 0);
 }
 
+#[test]
+fn polkit_rule_grants_the_actions() {
+    if !is_inside("cockpit_actions::polkit_rule_grants_the_actions")
+        || bed::skip::without(&[POLKITD])
+    {
+        return;
+    }
+    let (_bus, mut testbed, _clusters) = arbiter_with(&[]);
+    start_nodes(&mut testbed);
+    let actions = [
+        "org.corosync.qnetd1.disconnect-node",
+        "org.corosync.qdevice1.run-heuristics",
+    ];
+    let polkit = start_polkit("daemon", &actions);
+    let (mut browser, _cockpit) = open("qnetd", "?cluster=loopback");
+    activate(&mut browser, "[data-key='disconnect 2 of loopback']");
+    browser.click("#disconnect", 1);
+    browser.until(
+        "document.querySelector('dialog .failure').textContent.startsWith('Not authorized')",
+    );
+
+    drop(polkit);
+    wait_for("the end of polkit", || {
+        !has_owner("org.freedesktop.PolicyKit1")
+    });
+    let _polkit = start_polkit("nobody", &actions);
+    let arbiter = Pid::from_raw(testbed.arbiter_id().unwrap().try_into().unwrap()).unwrap();
+    kill_process(arbiter, Signal::STOP).unwrap();
+    browser.click("#disconnect", 1);
+    browser.until_shown("#disconnect[aria-disabled]", "Disconnecting…");
+    browser.click("#disconnect", 1);
+    kill_process(arbiter, Signal::CONT).unwrap();
+    browser.until_shown(
+        "#disconnect-result",
+        "Disconnected node2 (node 2) of cluster",
+    );
+    browser.until(NO_DIALOG);
+    wait_for("the request", || disconnections(&testbed) > 0);
+    assert_eq!(disconnections(&testbed), 1);
+
+    // The command runs for as long as this file exists.
+    let script = "#!/bin/sh\nwhile [ -e /run/busy ]; do sleep 0.1; done\n";
+    install(Path::new("/run/check"), 0o755, script);
+    set_heuristics(&mut testbed, "sync", "/run/check");
+    browser.open_window(&url("qdevice", ""));
+    // The second run has the same result as the first, so no signal announces its end.
+    for _ in 0..2 {
+        fs::write("/run/busy", "").unwrap();
+        activate(&mut browser, "#run");
+        browser.run("new Promise(done => setTimeout(done, 1500))");
+        let is_running = shows("#run[aria-disabled]", "Running heuristics…");
+        assert_eq!(browser.run(&is_running), json!(true));
+        fs::remove_file("/run/busy").unwrap();
+        browser.until_shown("#run-result", "The heuristics have finished: passed.");
+        browser.until_shown("#run", "Run heuristics now");
+    }
+    browser.until_shown("#limited", "With limited access");
+}
+
 fn refuse_starts() {
     let systemctl = "#!/bin/sh\necho \"Not allowed: $*\" >&2\nexit 1\n";
     install(Path::new("/run/systemctl"), 0o755, systemctl);
@@ -103,11 +167,11 @@ fn failed_start_of_arbiter_ends_with_its_cause() {
     let _bus = start_bus();
     refuse_starts();
     let (mut browser, _cockpit) = open("qnetd", "");
-    let finding = json!({"code": "no-database", "text": "It has moved", "remedy": "leave it off"});
+    let finding = json!({"code": "no-database", "text": "It has moved", "remedy": "leave it off, or run this command again"});
     let report = json!({"findings": [finding]});
     let tool = format!("#!/bin/sh\necho '{report}'\nexit 3\n");
     install(Path::new("/run/corosync-qnetd-tool"), 0o755, &tool);
-    browser.until_shown("#problems", "Fix: leave it off");
+    browser.until_shown("#problems", "Fix: leave it off, or check again");
     activate(&mut browser, "#start");
     let refusal = "Not allowed: start corosync-qnetd.";
     browser.until_shown("#start + .failure", &format!("{refusal} You may need"));

@@ -56,10 +56,13 @@ fn handover_says_that_arbiter_waits() {
     browser.until_shown("#why", "The partition of db1 and db2 wins");
     clusters.split("prod", &[&[1], &[2]]);
     browser.until_shown("#why", "The partition of db1 wins");
+    browser.watch_for("/gets the vote/");
     clusters.split("prod", &[&[2]]);
     let waiting = "The arbiter is waiting before it gives the vote to the partition of db2, \
         because db1 is disconnected and may still be casting it.";
     browser.until_shown("#why", waiting);
+    browser.until_shown("#history li", "partition db2 is chosen for the vote");
+    browser.assert_never_matched();
 }
 
 #[test]
@@ -160,12 +163,12 @@ fn refused_namesake_is_one_problem() {
     browser.until_shown("#why", "wins");
     let mut namesake = Clusters::new(testbed.address());
     namesake.add("prod", 1);
-    browser.until_shown("#refused", "of cluster prod was rejected");
+    browser.until_shown("#problems", "of cluster prod was rejected");
     // The daemon signals one refusal in each second.
     browser.run("new Promise(done => setTimeout(done, 3500))");
-    let counts = "[refused, events].map(it => it.textContent.split('was rejected').length - 1)";
+    let counts = "[problems, events].map(it => it.textContent.split('was rejected').length - 1)";
     assert_eq!(browser.run(counts), json!([1, 1]));
 
     clusters.split("prod", &[]);
-    browser.until("document.getElementById('refused').children.length === 0");
+    browser.until("document.getElementById('problems').children.length === 0");
 }

@@ -1,10 +1,10 @@
 //! A host with Cockpit, our pages and the real tools. Cockpit runs as an ordinary user.
 
 use crate::browser::Browser;
-use crate::bus::{AuditedBus, has_owner, start, start_bus, wait_for};
+use crate::bus::{AuditedBus, has_owner, property, start, start_bus, wait_for};
 use crate::clusters::Clusters;
 use crate::inside::is_inside_with;
-use crate::{QDEVICE, QNETD, testbed};
+use crate::{QDEVICE, QNETD, ROOT, testbed};
 use bed::bus::top;
 use bed::process::Process;
 use bed::script::install;
@@ -19,7 +19,7 @@ use std::process::Command;
 
 /// Runs a test in namespaces with a network of its own. `name` starts with the module.
 pub(crate) fn is_inside(name: &str) -> bool {
-    let programs = ["chromium", "cockpit-bridge", "setpriv", "ip"];
+    let programs = ["chromium", "cockpit-bridge", "setpriv", "ip", "nft"];
     // The pages need a fixed port, so each test has a network of its own.
     let inside = is_inside_with(name, &["--net"], &programs);
     if inside {
@@ -30,7 +30,7 @@ pub(crate) fn is_inside(name: &str) -> bool {
     inside
 }
 
-fn run(program: &str, args: &[&str]) {
+pub(crate) fn run(program: &str, args: &[&str]) {
     assert!(Command::new(program).args(args).status().unwrap().success());
 }
 
@@ -97,6 +97,19 @@ pub(crate) fn open(package: &str, fragment: &str) -> (Browser, Process) {
     (Browser::open(&url(package, fragment)), cockpit)
 }
 
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Access {
+    Limited,
+    Administrative,
+}
+
+impl Access {
+    /// Gives a new session this level of access. Returns the bridge that runs as root.
+    pub(crate) fn gain(self, browser: &mut Browser) -> Option<Process> {
+        (self == Self::Administrative).then(|| gain_access(browser))
+    }
+}
+
 /// Turns on administrative access, with the call that Cockpit's button makes.
 pub(crate) fn gain_access(browser: &mut Browser) -> Process {
     run("mkfifo", &["--mode=666", "/run/from-root", "/run/to-root"]);
@@ -152,8 +165,21 @@ pub(crate) fn arbiter_with(clusters: &[(&str, u32)]) -> (AuditedBus, Testbed, Cl
     (bus, testbed, all)
 }
 
+/// Waits until the arbiter has seen a cluster healthy, because only then does it report its loss.
+pub(crate) fn wait_until_known(cluster: &str) {
+    let path = format!("{ROOT}/cluster/{cluster}");
+    let level = || property(QNETD, &path, "org.corosync.Qnetd1.Cluster", "HealthLevel");
+    wait_for("the health level", || level() == "s \"ok\"");
+}
+
 /// Starts the daemons of a cluster with two nodes. The page and the tool see those of node 1.
 pub(crate) fn start_nodes(testbed: &mut Testbed) {
+    configure_node(testbed, &testbed.address().ip().to_string());
+    run_nodes(testbed);
+}
+
+/// Writes the files from which the tool learns about node 1. `hosts` are its arbiters.
+pub(crate) fn configure_node(testbed: &Testbed, hosts: &str) {
     write_options(
         "qdevice",
         &testbed.node_socket(1),
@@ -167,14 +193,12 @@ pub(crate) fn start_nodes(testbed: &mut Testbed) {
     let conf = format!(
         "totem {{\nversion: 2\ncluster_name: loopback\n}}\nnodelist {{\n{}{}}}\n\
          quorum {{\nprovider: corosync_votequorum\ndevice {{\nmodel: net\nvotes: 1\n\
-         timeout: 4000\nnet {{\nhost: {}\nport: {}\ntls: off\nalgorithm: ffsplit\n}}\n}}\n}}\n",
+         timeout: 4000\nnet {{\nhost: {hosts}\nport: {}\ntls: off\nalgorithm: ffsplit\n}}\n}}\n}}\n",
         node(1),
         node(2),
-        testbed.address().ip(),
         testbed.address().port(),
     );
     fs::write("/etc/corosync/corosync.conf", conf).unwrap();
-    run_nodes(testbed);
 }
 
 /// Starts the two daemons of [`start_nodes`], and waits until they have the vote.
@@ -190,7 +214,11 @@ pub(crate) fn run_nodes(testbed: &mut Testbed) {
 
 /// Sets what votequorum tells the tool on node 1: its members, and the votes that the device casts.
 pub(crate) fn set_members(members: &[u32], cast: usize) {
-    let flags = &["registered", "alive", "cast-vote"][..2 + cast];
+    set_votequorum(members, &["registered", "alive", "cast-vote"][..2 + cast]);
+}
+
+/// Variant of [`set_members`] that takes the flags of the nodes' devices.
+pub(crate) fn set_votequorum(members: &[u32], flags: &[&str]) {
     let voter = |id| {
         let state = if members.contains(&id) {
             "member"
@@ -199,7 +227,7 @@ pub(crate) fn set_members(members: &[u32], cast: usize) {
         };
         json!({"id": id, "state": state, "votes": 1, "device": flags})
     };
-    let total = members.len() + cast;
+    let total = members.len() + usize::from(flags.contains(&"cast-vote"));
     let view = json!({
         "schema": 1, "report": "qdevice-quorum", "version": "1", "at_ms": 1, "node": 1,
         "quorate": total >= 2, "expected_votes": 3, "highest_expected": 3, "quorum": 2,
@@ -209,6 +237,19 @@ pub(crate) fn set_members(members: &[u32], cast: usize) {
     let mut file = tempfile::NamedTempFile::new_in("/run").unwrap();
     write!(file, "{view}").unwrap();
     file.persist(QUORUM).unwrap();
+}
+
+/// Reloads node 1 with this mode and this command for its heuristics.
+pub(crate) fn set_heuristics(testbed: &mut Testbed, mode: &str, command: &str) {
+    for (key, value) in [
+        ("timeout", "30000"),
+        ("interval", "1000"),
+        ("exec_check", command),
+        ("mode", mode),
+    ] {
+        let event = format!("set quorum.device.heuristics.{key} {value}");
+        testbed.send_event(1, &event).unwrap();
+    }
 }
 
 /// Stops the corosync of node 1 from replying to its daemon and to the tool.

@@ -1,23 +1,15 @@
 //! Compares the open Cockpit pages with the tools while the state of a cluster changes.
 
-use crate::browser::{Browser, shows};
-use crate::bus::{property, wait_for};
+use crate::browser::{Browser, has_texts, shows};
 use crate::cockpit_host::{
-    arbiter_with, gain_access, hang_corosync, is_inside, open, output_of, run_nodes, set_members,
-    start_nodes, url,
+    Access, arbiter_with, gain_access, hang_corosync, is_inside, open, output_of, run_nodes,
+    set_members, start_nodes, url, wait_until_known,
 };
-use crate::{QNETD, ROOT};
 use e2e::stage::{Signal, TOGETHER, Testbed};
 use libqdevice::base::RingId;
 use qdevice_health::events::{Event, EventKind, Source};
 use qdevice_system::history::HistoryFile;
 use serde_json::{Value, json};
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Access {
-    Limited,
-    Administrative,
-}
 
 fn json_of(tool: &str, args: &[&str]) -> Value {
     serde_json::from_str(&output_of(tool, &[args, &["--json"]].concat())).unwrap()
@@ -31,22 +23,12 @@ fn text(value: &Value) -> &str {
     value.as_str().unwrap()
 }
 
-/// Returns a script that tests whether the elements that match `selector` have exactly these texts.
-fn has_texts(selector: &str, texts: &[impl Clone + Into<Value>]) -> String {
-    format!(
-        "JSON.stringify([...document.querySelectorAll({selector:?})]
-            .filter(it => it.checkVisibility()).map(it => it.textContent))
-            === JSON.stringify({})",
-        Value::from(texts)
-    )
-}
-
 /// Returns the text of a finding on a page.
 fn problem(finding: &Value) -> String {
     format!(
         "{}Fix: {}",
         text(&finding["text"]),
-        text(&finding["remedy"])
+        text(&finding["remedy"]).replace("run this command again", "check again")
     )
 }
 
@@ -97,13 +79,16 @@ fn compare_arbiter(browser: &mut Browser, access: Access, state: &str) {
             tests.push(has_texts("#picture svg, #nodes tr", &[""; 0]));
         }
         if access == Access::Administrative {
-            let problems: Vec<String> = list(&status["findings"]).iter().map(problem).collect();
+            // The page shows the only cluster, so its problems precede those of the arbiter.
+            let mut findings = list(&status["findings"]).to_vec();
+            findings.sort_by_key(|finding| finding["cluster"].is_null());
+            let problems: Vec<String> = findings.iter().map(problem).collect();
             let clusters = list(&status["clusters"]).iter();
             let sentences: Vec<&str> = clusters.map(|one| text(&one["sentence"])).collect();
             tests.push(has_texts("#verdict p", &sentences));
             tests.push(has_texts("#summary p", list(&status["sentences"])));
             tests.push(has_texts(
-                "#problems li",
+                "#problems > li:not(.more)",
                 &problems[..problems.len().min(2)],
             ));
         }
@@ -179,33 +164,29 @@ fn compare_history(browser: &mut Browser, tool: &str, args: &[&str]) {
         let history = json_of(tool, &[&["history", "-n", "10"], args].concat());
         let mut entries = Vec::new();
         for note in list(&history["notes"]) {
-            let sentence = text(&note["sentence"]).to_owned();
-            entries.push((note["at_ms"].as_u64(), &note["time"], sentence));
+            let sentences = vec![text(&note["sentence"])];
+            entries.push((note["at_ms"].as_u64(), &note["time"], sentences));
         }
         for incident in list(&history["incidents"]) {
             let sentences: Vec<&str> = list(&incident["sentences"]).iter().map(text).collect();
             let began = incident["began_ms"].as_u64();
-            entries.push((began, &incident["time"], sentences.join(" ")));
+            entries.push((began, &incident["time"], sentences));
         }
         entries.sort_by_key(|(at, ..)| *at);
         entries.reverse();
-        let sentences: Vec<&str> = entries.iter().map(|(.., words)| words.as_str()).collect();
+        let sentences: Vec<&str> = entries
+            .iter()
+            .flat_map(|(.., lines)| lines.clone())
+            .collect();
         let totals = list(&history["totals_table"]).iter().skip(1);
         let incidents: Vec<&str> = totals.map(|row| text(&row[3])).collect();
         format!(
             "{} && {} && document.querySelector('#history time').textContent === {}",
             has_texts("#totals td:nth-child(4)", &incidents),
-            has_texts("#history span", &sentences),
+            has_texts("#history p", &sentences),
             entries[0].1
         )
     });
-}
-
-/// Waits until the arbiter has seen a cluster healthy, because only then does it report its loss.
-fn wait_until_known(cluster: &str) {
-    let path = format!("{ROOT}/cluster/{cluster}");
-    let level = || property(QNETD, &path, "org.corosync.Qnetd1.Cluster", "HealthLevel");
-    wait_for("the health level", || level() == "s \"ok\"");
 }
 
 fn stop_node(testbed: &mut Testbed, id: u32) {
@@ -220,7 +201,7 @@ fn follow_cluster(access: Access) {
     let (_bus, mut testbed, _clusters) = arbiter_with(&[]);
     start_nodes(&mut testbed);
     let (mut browser, _cockpit) = open("qnetd", "?cluster=loopback");
-    let _root = (!is_limited).then(|| gain_access(&mut browser));
+    let _root = access.gain(&mut browser);
     let arbiter_page = browser.window.clone();
     browser.open_window(&url("qdevice", ""));
     let node_page = browser.window.clone();
@@ -283,19 +264,14 @@ fn follow_cluster(access: Access) {
         compare_history(&mut browser, "qdevice-tool", &[]);
     }
     browser.window = arbiter_page;
-    let state = if is_limited {
-        "no node connected"
-    } else {
-        "shut down"
-    };
-    compare_arbiter(&mut browser, access, state);
+    compare_arbiter(&mut browser, access, "shut down");
     browser.until_shown("#why", "No node of this cluster is connected");
     browser.until_shown(
         "#events",
         "The last node of cluster loopback has disconnected",
     );
     if is_limited {
-        browser.until_shown("#history", "gets the vote");
+        browser.until_shown("#history", "is chosen for the vote");
         return;
     }
     compare_history(&mut browser, "qnetd-tool", &["loopback"]);
@@ -353,7 +329,7 @@ fn access_adds_missing_facts() {
     let (_bus, mut testbed, _clusters) = arbiter_with(&[]);
     start_nodes(&mut testbed);
     let (mut browser, _cockpit) = open("qnetd", "");
-    browser.until_shown("#history", "partition node1, node2 gets the vote");
+    browser.until_shown("#history", "partition node1, node2 is chosen for the vote");
     let arbiter_page = browser.window.clone();
     browser.open_window(&url("qdevice", ""));
     compare_node(&mut browser, Access::Limited, "This node has the vote");

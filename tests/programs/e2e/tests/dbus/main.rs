@@ -10,6 +10,8 @@ mod clusters;
 mod cockpit;
 mod cockpit_actions;
 mod cockpit_changes;
+mod cockpit_freshness;
+mod cockpit_hidden;
 mod cockpit_host;
 mod cockpit_status;
 mod flood;

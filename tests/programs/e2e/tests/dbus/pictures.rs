@@ -156,14 +156,25 @@ fn of_the_server() {
     browser.press("Tab");
     browser.press("ArrowRight");
     browser.until("document.getElementById('why').textContent.startsWith('db2 and db3 would')");
-    browser.until_shown("#history", "gets the vote");
+    browser.until_shown("#history", "is chosen for the vote");
     save(&mut browser, "what-if", WIDE);
+
+    clusters.prefix = "frankfurt-hypervisor-0";
+    clusters.add_with("far", 2, Some(&certificates.connector("far")));
+    browser.until_shown("#clusters [data-key=far]", "2 nodes");
+    clusters.split("far", &[&[1], &[2]]);
+    browser.click("#clusters [data-key=far]", 1);
+    let _root = gain_access(&mut browser);
+    browser.until_shown("#problems .more", "more problems");
+    browser.until_shown("#history p + p", "");
+    save(&mut browser, "problems", (1080, 1200));
+    save(&mut browser, "phone-problems", (390, 1600));
 
     let Some(many) = env::var_os("COCKPIT_CLUSTERS") else {
         return;
     };
     let many: u32 = many.to_string_lossy().parse().unwrap();
-    for number in 9..many {
+    for number in 10..many {
         clusters.add(&format!("c{number:04}"), 2);
     }
     let is_complete = format!("document.querySelectorAll('#clusters a').length === {many}");

@@ -54,7 +54,7 @@ fn changes_need_root_or_polkit() {
     if bed::skip::without(&[POLKITD]) {
         return;
     }
-    let _polkit = start_polkit();
+    let _polkit = start_polkit("daemon", &["org.corosync.qnetd1.disconnect-node"]);
     let refused = error_output(&dismiss("nobody", 2));
     assert!(refused.contains("not authorized by polkit"), "{refused}");
     let reload = error_output(&call_as("daemon", "ReloadCertificates", &[]));
@@ -88,17 +88,19 @@ fn changes_need_root_or_polkit() {
     });
 }
 
-/// Starts polkit with our actions and a rule that allows the user `daemon` to disconnect nodes.
-fn start_polkit() -> Process {
+/// Starts polkit with our actions and a rule that allows a user some of them.
+pub(crate) fn start_polkit(user: &str, actions: &[&str]) -> Process {
     for (name, text) in bus::actions().unwrap() {
         let target = format!("{}/{name}", bus::ACTIONS);
         fs::write(&target, text).unwrap();
         fs::set_permissions(&target, fs::Permissions::from_mode(0o644)).unwrap();
     }
-    let rule = "polkit.addRule(function(action, subject) {
-        if (action.id == 'org.corosync.qnetd1.disconnect-node' && subject.user == 'daemon')
-            return polkit.Result.YES;
-    });";
+    let rule = format!(
+        "polkit.addRule(function(action, subject) {{
+            if ({actions:?}.indexOf(action.id) >= 0 && subject.user == {user:?})
+                return polkit.Result.YES;
+        }});"
+    );
     fs::write(format!("{}/50-test.rules", bus::RULES), rule).unwrap();
     let running = start(Command::new(POLKITD).arg("--no-debug"));
     wait_for("polkit", || has_owner("org.freedesktop.PolicyKit1"));
