@@ -1,5 +1,5 @@
 // @ts-check
-import { dropObsoleteErrors, onAction } from "./actions.js";
+import { dropObsoleteErrors, onAction, onStart } from "./actions.js";
 import { readHistory, showEntries } from "./history.js";
 import { Daemon, isAdministrator, report } from "./host.js";
 import { $, count, fact, h, redraw, showSentences, showText, withPort } from "./page.js";
@@ -33,7 +33,8 @@ let status = {};
  */
 const examination = new Source(async () => {
     if (!isAdministrator()) return { findings: [], forecast: [] };
-    const [doctor, forecast] = await Promise.all([report(TOOL, "doctor"), report(TOOL, "forecast")]);
+    const [doctor, forecast] =
+        await Promise.all([report(TOOL, "doctor"), report(TOOL, "forecast")]);
     return {
         findings: doctor.findings ?? [{ severity: "error", text: `Cannot run ${TOOL} doctor.` }],
         // Without quorum, the problems say what to repair.
@@ -61,13 +62,15 @@ function nodeState() {
 
 /** Whether a finding can end, or get another reason, without a change of `nodeState`. */
 const mayChange = (/** @type {Finding} */ { severity, code = "" }) =>
-    severity === "error" || ["check-failed", "arbiter-missing", "server-unreachable"].includes(code);
+    severity === "error"
+        || ["check-failed", "arbiter-missing", "server-unreachable"].includes(code);
 
 function show() {
     device = daemon.facts;
     status = daemon.status.value ?? {};
     if (isAdministrator() && daemon.status.value) {
-        examination.refreshIfOlder(examination.value?.findings.some(mayChange) ? RETRY_MS : Infinity);
+        const isRepeated = examination.value?.findings.some(mayChange);
+        examination.refreshIfOlder(isRepeated ? RETRY_MS : Infinity);
     }
     if (device) {
         const { NodeName: name, NodeId: id, Cluster, Version } = device;
@@ -158,14 +161,16 @@ function showProblems() {
     const examined = isAdministrator() ? examination.value?.findings : undefined;
     /** @type {Finding[]} */
     const findings = examined ?? (device && !hasSummary() ? [health()] : status.findings ?? []);
-    const ofSeverity = (/** @type {string} */ wanted) => findings.filter(({ severity }) => severity === wanted);
+    const ofSeverity = (/** @type {string} */ wanted) =>
+        findings.filter(({ severity }) => severity === wanted);
     const problems = [...ofSeverity("error"), ...ofSeverity("warning")];
     if (examined) {
         if (!problems.length) problems.push({ severity: "ok", text: "No problems found." });
     } else if (isAdministrator() && !daemon.status.failure) {
         problems.push({ severity: "none", text: "Checking…" });
     } else if (!problems.length) {
-        problems.push(device ? health() : { severity: "none", text: "There is no report from the daemon." });
+        const silence = { severity: "none", text: "The daemon has sent no report." };
+        problems.push(device ? health() : silence);
     }
     const passed = examined ? ofSeverity("ok") : [];
     showFindings($("findings"), problems, passed, `${count(passed.length, "check")} passed`);
@@ -191,7 +196,7 @@ async function runHeuristics() {
     return `The heuristics have finished: ${heuristicsText(now)}.`;
 }
 
-onAction("start", { running: "Starting…", subject: () => $("start").hidden, perform: () => daemon.start() });
+onStart(daemon);
 onAction("run", {
     running: "Running heuristics…",
     subject: () => [device?.InstanceId, $("run").hidden],

@@ -1,5 +1,5 @@
 // @ts-check
-import { dropObsoleteErrors, onAction } from "./actions.js";
+import { dropObsoleteErrors, onAction, onStart } from "./actions.js";
 import { addEvent, refusedNodes } from "./events.js";
 import { readHistory, showEntries } from "./history.js";
 import { Daemon, isAdministrator, report, values } from "./host.js";
@@ -34,10 +34,11 @@ let manager;
  */
 let status = {};
 /**
- * The clusters that the arbiter's certificates and files know, which only an administrator can read.
+ * The clusters in the arbiter's certificates and files, which only an administrator can read.
  * @type {Source<{name: string, state: string}[]>}
  */
-const known = new Source(async () => (await report(TOOL, "clusters")).clusters ?? [], isAdministrator);
+const known = new Source(
+    async () => (await report(TOOL, "clusters")).clusters ?? [], isAdministrator);
 /**
  * Properties of the clusters, by object path.
  * @type {Map<string, any>}
@@ -86,7 +87,8 @@ function readFleet() {
     const others = [...absentStates(manager.AbsentClusters ?? [], ofTools)]
             .filter(([name]) => !members.has(name))
             .map(([name, state]) => absent(name, state));
-    return [...connected, ...others].sort((a, b) => a.rank - b.rank || order.compare(a.name, b.name));
+    return [...connected, ...others]
+            .sort((a, b) => a.rank - b.rank || order.compare(a.name, b.name));
 }
 
 function show() {
@@ -145,7 +147,8 @@ function showStatus() {
     const { sentences = [], findings = [], clusters = [], lost_clusters: lost = [] } = status;
     // Without clusters, the verdict only says how to add one.
     showSentences($("summary"), manager && !clusters.length && !lost.length ? [] : sentences);
-    const isOwn = (/** @type {{cluster?: string}} */ { cluster }) => Number(!!cluster && cluster === chosen());
+    const isOwn = (/** @type {{cluster?: string}} */ { cluster }) =>
+        Number(!!cluster && cluster === chosen());
     const problems = [...findings.filter(({ remedy }) => remedy), ...refusedNodes()]
             .sort((a, b) => isOwn(b) - isOwn(a));
     const others = problems.splice(MAX_PROBLEMS);
@@ -217,7 +220,8 @@ function showCluster() {
     redraw($("nodes"), rows, ([name, id, host, address, protection, heuristics]) => {
         const button = h("button", { type: "button" }, "Disconnect…");
         button.dataset.key = `disconnect ${id} of ${name}`;
-        button.addEventListener("click", () => confirmDisconnect({ cluster: name, id, address, host }));
+        button.addEventListener("click",
+                                () => confirmDisconnect({ cluster: name, id, address, host }));
         return h("tr", {}, h("td", {}, host ? `${host} (${id})` : String(id)), h("td", {}, endpoint(address)), h("td", { className: protection }, PROTECTION[protection]),
                  h("td", { className: heuristics }, HEURISTICS[heuristics]), h("td", {}, button));
     });
@@ -229,8 +233,9 @@ const dialog = /** @type {HTMLDialogElement} */ ($("confirm"));
 /** @type {Connection|null} the subject of the open dialog */
 let toDisconnect = null;
 
-const isConnected = (/** @type {Connection} */ { cluster, id, address }) => !!manager && [...nodes.values()]
-        .some(node => node.Cluster === cluster && node.NodeId === id && node.Address === address);
+const isConnected = (/** @type {Connection} */ { cluster, id, address }) =>
+    !!manager && [...nodes.values()].some(node =>
+        node.Cluster === cluster && node.NodeId === id && node.Address === address);
 
 const describe = (/** @type {Connection} */ { cluster, id, host }) =>
     `${host ? `${host} (node ${id})` : `node ${id}`} of cluster "${cluster}"`;
@@ -267,7 +272,8 @@ const HEURISTICS = { undefined: "–", pass: "passed", fail: "failed" };
  */
 const history = new Source(async () => {
     const name = chosen();
-    if (isAdministrator()) return readHistory(TOOL, status.history_gap, ...name === undefined ? [] : [name]);
+    const operands = name === undefined ? [] : [name];
+    if (isAdministrator()) return readHistory(TOOL, status.history_gap, ...operands);
     return { entries: manager && name !== undefined ? await decisions(name) : [], hasOlder: false };
 }, () => [chosen(), isAdministrator() ? "file" : !!manager]);
 
@@ -367,7 +373,7 @@ $("what-if").addEventListener("click", () => {
     simulate(cluster.name, cluster.partitions.map(partition => partition.members.map(member => member.id)),
              members.filter(member => !member.connected).map(member => member.id));
 });
-onAction("start", { running: "Starting…", subject: () => $("start").hidden, perform: () => daemon.start() });
+onStart(daemon);
 onAction("reload", {
     running: "Reloading…",
     subject: () => [manager?.InstanceId, manager?.Certificates],

@@ -14,7 +14,7 @@ const rowOf = (/** @type {string|undefined} */ cluster) =>
     $("clusters").querySelector(`[data-key="${CSS.escape(cluster ?? "")}"]`)?.parentElement;
 
 /**
- * Draws the page. If the choice has changed, brings the cluster into view, or its place in the list.
+ * Draws the page. After a new choice, scrolls to the cluster, or back to its place in the list.
  * @param {string|undefined} chosen
  * @param {() => void} draw
  */

@@ -16,7 +16,7 @@ const errors = new Map();
  * @typedef {object} Action
  * @property {string} running label of the button while the action is running
  * @property {() => unknown} subject identifies what the button would act on, and its state
- * @property {() => Promise<string|void>} perform returns its result, unless the page shows that anyway
+ * @property {() => Promise<string|void>} perform returns a sentence about its result, if any
  * @property {HTMLElement} [resultAfter] place of the result, if it is not below the button's row
  */
 
@@ -58,6 +58,15 @@ export function onAction(id, { running, subject, perform, resultAfter }) {
         }
         button.ariaDisabled = null;
         button.textContent = label;
+    });
+}
+
+/** Lets the button `start` start a daemon. */
+export function onStart(/** @type {import("./host.js").Daemon} */ daemon) {
+    onAction("start", {
+        running: "Starting…",
+        subject: () => $("start").hidden,
+        perform: () => daemon.start(),
     });
 }
 

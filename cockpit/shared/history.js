@@ -90,7 +90,8 @@ export async function readHistory(tool, gap, ...operands) {
     const { incidents = [], has_older: hasOlder = false } = reply;
     const notes = (reply.notes ?? [{ at_ms: Date.now(), event: "events-missed", sentence }])
             .map(({ sentence, ...note }) => ({ ...note, sentences: [sentence] }));
-    const accounts = incidents.map(({ began_ms, time, sentences }) => ({ at_ms: began_ms, time, sentences }));
+    const accounts = incidents.map(({ began_ms, time, sentences }) =>
+        ({ at_ms: began_ms, time, sentences }));
     const entries = [...notes, ...accounts].sort((one, other) => one.at_ms - other.at_ms).reverse();
     const history = { entries, hasOlder, totals: reply.totals_table };
     last = { file: reply.history_file, state, history };

@@ -111,12 +111,13 @@ export class Daemon {
         this.#refresh = refresh;
         const showAll = () => {
             const failure = this.#source.failure ?? this.status.failure;
-            const text = failure ? `This page cannot read the state of ${this.service}: ${failure}` : "";
+            const text = failure
+                ? `This page cannot read the state of ${this.service}: ${failure}` : "";
             // Screen readers would repeat a text that is set again.
             if ($("stale").textContent !== text) $("stale").textContent = text;
             $("stale").hidden = !failure;
             $("limited").hidden = isAdministrator();
-            // A page that was hidden keeps its layout and its position until it has been read again.
+            // A page that was hidden keeps its position until it has been read again.
             document.body.classList.toggle("unread", this.state === "unread");
             if (this.state !== "unread") show();
         };

@@ -18,7 +18,8 @@ export const $ = (/** @type {string} */ id) => /** @type {HTMLElement} */ (docum
  */
 export function h(tag, properties = {}, ...children) {
     const element = Object.assign(document.createElement(tag), properties);
-    element.append(...children.flatMap(child => typeof child === "string" ? keepPorts(child) : [child]));
+    element.append(...children.flatMap(child =>
+        typeof child === "string" ? keepPorts(child) : [child]));
     return element;
 }
 
@@ -99,12 +100,13 @@ export function queued(task) {
 }
 
 /** Returns “1 node” or “3 nodes”. */
-export const count = (/** @type {number} */ number, /** @type {string} */ thing) => `${number} ${thing}${number === 1 ? "" : "s"}`;
+export const count = (/** @type {number} */ number, /** @type {string} */ thing) =>
+    `${number} ${thing}${number === 1 ? "" : "s"}`;
 
 /** Formats a host with its port. An IPv6 address gets brackets. */
 export const withPort = (/** @type {string} */ host, /** @type {number|string} */ port) => `${host.includes(":") ? `[${host}]` : host}:${port}`;
 
-/** Shows a text in an element. An unchanged text is not set again, or screen readers would repeat it. */
+/** Shows a text. An unchanged one is not set again, or screen readers would repeat it. */
 export function showText(/** @type {HTMLElement} */ parent, /** @type {string} */ text) {
     redraw(parent, [text], () => h("span", {}, text));
 }

@@ -50,7 +50,8 @@ export class Source {
             this.#isOverdue = true;
             update();
         }, OVERDUE_MS);
-        const result = await read().then(value => ({ value }), error => ({ failure: error.message }));
+        const result = await read()
+                .then(value => ({ value }), error => ({ failure: error.message }));
         clearTimeout(timer);
         this.#isReading = false;
         this.#reply = { situation, time: performance.now(), ...result };
@@ -82,7 +83,7 @@ export class Source {
     }
 
     /**
-     * Refreshes a source that is too slow to poll, unless it has a valid reply that is young enough.
+     * Refreshes a source that is too slow to poll, unless it has a valid and recent reply.
      * @param {number} maxAge in milliseconds
      */
     refreshIfOlder(maxAge) {

@@ -135,7 +135,8 @@ impl Browser {
     pub(crate) fn watch_for(&mut self, pattern: &str) {
         let script = format!(
             "window.matched = false;
-            new MutationObserver(() => matched ||= {pattern}.exec(document.body.innerText)?.input ?? false)
+            new MutationObserver(() =>
+                matched ||= {pattern}.exec(document.body.innerText)?.input ?? false)
                 .observe(document.body, {{subtree: true, childList: true, attributes: true}}), true"
         );
         assert_eq!(self.run(&script), json!(true));

@@ -167,7 +167,8 @@ fn failed_start_of_arbiter_ends_with_its_cause() {
     let _bus = start_bus();
     refuse_starts();
     let (mut browser, _cockpit) = open("qnetd", "");
-    let finding = json!({"code": "no-database", "text": "It has moved", "remedy": "leave it off, or run this command again"});
+    let remedy = "leave it off, or run this command again";
+    let finding = json!({"code": "no-database", "text": "It has moved", "remedy": remedy});
     let report = json!({"findings": [finding]});
     let tool = format!("#!/bin/sh\necho '{report}'\nexit 3\n");
     install(Path::new("/run/corosync-qnetd-tool"), 0o755, &tool);

@@ -54,7 +54,8 @@ fn cut_network(access: Access) {
     for (page, _) in &pages {
         browser.window = page.clone();
         browser.until_shown("#stale", "the host is not responding");
-        let claims = "/quorate|has the vote|keeps its quorum|passed/i.exec(document.body.innerText)?.input ?? false";
+        let claims = "/quorate|has the vote|keeps its quorum|passed/i
+            .exec(document.body.innerText)?.input ?? false";
         assert_eq!(browser.run(claims), json!(false));
     }
     browser.until_shown("#quorum", "Quorum unknown");

@@ -73,7 +73,8 @@ fn access_adds_enrolled_clusters() {
     // Only this command knows about certificates.
     let report = json!({"clusters": [{"name": "new", "state": "enrolled"}]});
     let tool = format!(
-        "#!/bin/sh\n[ \"$1\" = clusters ] && echo '{report}' && exit\nexec /run/tools qnetd-tool \"$@\"\n"
+        "#!/bin/sh\n[ \"$1\" = clusters ] && echo '{report}' && exit\n\
+         exec /run/tools qnetd-tool \"$@\"\n"
     );
     install(Path::new("/run/corosync-qnetd-tool"), 0o755, &tool);
     let (mut browser, _cockpit) = open("qnetd", "");
@@ -103,7 +104,8 @@ fn own_problem_precedes_count_of_others() {
         browser.click(&format!("#clusters [data-key={name}]"), 1);
         browser.until_shown("#problems > li", &format!("\"{name}\""));
     }
-    let visible = "[...document.querySelectorAll('#problems .fix')].filter(it => it.checkVisibility()).length";
+    let visible = "[...document.querySelectorAll('#problems .fix')]
+        .filter(it => it.checkVisibility()).length";
     browser.until(&format!("{visible} === 5"));
 }
 

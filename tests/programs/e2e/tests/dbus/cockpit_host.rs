@@ -193,7 +193,8 @@ pub(crate) fn configure_node(testbed: &Testbed, hosts: &str) {
     let conf = format!(
         "totem {{\nversion: 2\ncluster_name: loopback\n}}\nnodelist {{\n{}{}}}\n\
          quorum {{\nprovider: corosync_votequorum\ndevice {{\nmodel: net\nvotes: 1\n\
-         timeout: 4000\nnet {{\nhost: {hosts}\nport: {}\ntls: off\nalgorithm: ffsplit\n}}\n}}\n}}\n",
+         timeout: 4000\nnet {{\nhost: {hosts}\nport: {}\ntls: off\n\
+         algorithm: ffsplit\n}}\n}}\n}}\n",
         node(1),
         node(2),
         testbed.address().port(),
