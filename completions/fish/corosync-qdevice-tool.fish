@@ -44,6 +44,8 @@ complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_needs_command
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_needs_command" -f -a "quorum" -d 'Show the votes and flags that votequorum reports'
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_needs_command" -f -a "watch" -d 'Show events as they happen'
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_needs_command" -f -a "test-hooks" -d 'Test the daemon\'s hooks, for example by sending a test email'
+complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_needs_command" -f -a "mute" -d 'Hold back this node\'s email for a while'
+complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_needs_command" -f -a "unmute" -d 'End a mute early'
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_needs_command" -f -a "metrics" -d 'Print or serve metrics'
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_needs_command" -f -a "wait" -d 'Wait until every node has the device\'s vote'
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_needs_command" -f -a "join" -d 'Set up the quorum device on this node. Run it on every node'
@@ -87,6 +89,17 @@ complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcomm
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand test-hooks" -s p -l socket -d 'Path to the daemon\'s local socket' -r -F
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand test-hooks" -l json -d 'Print JSON'
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand test-hooks" -s h -l help -d 'Show this help'
+complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand mute" -l for -d 'Length of the mute, such as 30m, 4h or 2d (at most 30d)' -r
+complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand mute" -s p -l socket -d 'Path to the daemon\'s local socket' -r -F
+complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand mute" -l dry-run -d 'Show what the command would do without changing anything'
+complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand mute" -s y -l yes -d 'Do not ask for confirmation before a dangerous step'
+complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand mute" -l json -d 'Print JSON'
+complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand mute" -s h -l help -d 'Show this help'
+complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand unmute" -s p -l socket -d 'Path to the daemon\'s local socket' -r -F
+complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand unmute" -l dry-run -d 'Show what the command would do without changing anything'
+complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand unmute" -s y -l yes -d 'Do not ask for confirmation before a dangerous step'
+complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand unmute" -l json -d 'Print JSON'
+complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand unmute" -s h -l help -d 'Show this help'
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand metrics" -l listen -d 'Serve the metrics over HTTP on this loopback address' -r
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand metrics" -l timeout -d 'Finish within this time, skipping any checks that take longer' -r
 complete -c corosync-qdevice-tool -n "__fish_corosync_qdevice_tool_using_subcommand metrics" -s p -l socket -d 'Path to the daemon\'s local socket' -r -F

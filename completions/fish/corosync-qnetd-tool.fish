@@ -55,6 +55,8 @@ complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -f
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -f -a "security" -d 'Show how many clients use TLS and certificates'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -f -a "watch" -d 'Show events as they happen'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -f -a "test-hooks" -d 'Test the daemon\'s hooks, for example by sending an email'
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -f -a "mute" -d 'Hold back the arbiter\'s email about one cluster for a while'
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -f -a "unmute" -d 'End the mute of a cluster early'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -f -a "metrics" -d 'Print or serve metrics'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -f -a "token" -d 'Print the command that a cluster\'s nodes run to join'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_needs_command" -f -a "certs" -d 'List, renew or revoke certificates'
@@ -104,6 +106,17 @@ complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand 
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand test-hooks" -s p -l socket -d 'Path to the daemon\'s local socket' -r -F
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand test-hooks" -l json -d 'Print JSON'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand test-hooks" -s h -l help -d 'Show this help'
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand mute" -l for -d 'Length of the mute, such as 30m, 4h or 2d (at most 30d)' -r
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand mute" -s p -l socket -d 'Path to the daemon\'s local socket' -r -F
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand mute" -l dry-run -d 'Show what the command would do without changing anything'
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand mute" -s y -l yes -d 'Do not ask for confirmation before a dangerous step'
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand mute" -l json -d 'Print JSON'
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand mute" -s h -l help -d 'Show this help'
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand unmute" -s p -l socket -d 'Path to the daemon\'s local socket' -r -F
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand unmute" -l dry-run -d 'Show what the command would do without changing anything'
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand unmute" -s y -l yes -d 'Do not ask for confirmation before a dangerous step'
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand unmute" -l json -d 'Print JSON'
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand unmute" -s h -l help -d 'Show this help'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand metrics" -l listen -d 'Serve the metrics over HTTP on this loopback address' -r
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand metrics" -l timeout -d 'Finish within this time, skipping any checks that take longer' -r
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand metrics" -s p -l socket -d 'Path to the daemon\'s local socket' -r -F
@@ -183,6 +196,8 @@ complete -c corosync-qnetd-tool -n "__fish_seen_subcommand_from nodes" -f -a "(_
 complete -c corosync-qnetd-tool -n "__fish_seen_subcommand_from explain" -f -a "(_corosync_qnetd_tool_clusters)"
 complete -c corosync-qnetd-tool -n "__fish_seen_subcommand_from history" -f -a "(_corosync_qnetd_tool_clusters)"
 complete -c corosync-qnetd-tool -n "__fish_seen_subcommand_from what-if" -f -a "(_corosync_qnetd_tool_nodes)"
+complete -c corosync-qnetd-tool -n "__fish_seen_subcommand_from mute" -f -a "(_corosync_qnetd_tool_clusters)"
+complete -c corosync-qnetd-tool -n "__fish_seen_subcommand_from unmute" -f -a "(_corosync_qnetd_tool_clusters)"
 complete -c corosync-qnetd-tool -n "__fish_seen_subcommand_from token" -f -a "(_corosync_qnetd_tool_clusters)"
 complete -c corosync-qnetd-tool -n "__fish_seen_subcommand_from renew" -f -a "(_corosync_qnetd_tool_clusters)"
 complete -c corosync-qnetd-tool -n "__fish_seen_subcommand_from revoke" -f -a "(_corosync_qnetd_tool_clusters)"

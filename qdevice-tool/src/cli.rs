@@ -9,6 +9,7 @@ use qdevice_cli::cli::Commands;
 use qdevice_cli::command_line::Operation;
 use qdevice_cli::history::HistoryOptions;
 use qdevice_cli::metrics::MetricsOptions;
+use qdevice_cli::mute::MuteOptions;
 use qdevice_cli::table::TableOption;
 use qdevice_cli::tool::Tool;
 use qdevice_system::answer::TextRequest;
@@ -40,6 +41,10 @@ pub(crate) enum Command {
     Watch,
     /// Test the daemon's hooks, for example by sending a test email
     TestHooks,
+    /// Hold back this node's email for a while
+    Mute(MuteOptions),
+    /// End a mute early
+    Unmute(ChangeOptions),
     /// Print or serve metrics
     Metrics(MetricsOptions),
     /// Wait until every node has the device's vote

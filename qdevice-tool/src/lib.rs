@@ -10,6 +10,7 @@ mod fixture;
 mod force_quorum;
 mod forecast;
 mod metrics;
+mod mute;
 mod order;
 mod outcome;
 mod quorum;
@@ -67,6 +68,8 @@ fn execute(command: Command, context: &Context, votequorum: Votequorum) -> Exit 
         Command::Quorum => quorum::run(tool, votequorum, format),
         Command::Watch => reports::watch(context),
         Command::TestHooks => qdevice_cli::doctor::test_hooks(context),
+        Command::Mute(options) => mute::mute(context, options),
+        Command::Unmute(options) => mute::unmute(context, options),
         Command::Metrics(options) => reports::metrics(context, votequorum, options),
         Command::Wait { seconds, safe } => {
             let goal = if safe {

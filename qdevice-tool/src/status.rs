@@ -12,7 +12,7 @@ use qdevice_cli::doctor::describe;
 use qdevice_cli::screen::Screen;
 use qdevice_cli::table::table_unless_empty;
 use qdevice_cli::tool::{Exit, print, print_json};
-use qdevice_cli::words;
+use qdevice_cli::{mute, words};
 use qdevice_health::checks::Finding;
 use qdevice_health::forecast::SingleFailure;
 use qdevice_system::deadline::{self, TimeoutOption};
@@ -60,6 +60,9 @@ pub(crate) struct Summary {
     findings: Vec<Finding>,
     nodes: Vec<Node>,
     arbiters: Vec<Arbiter>,
+    /// When the mute of this node's mail expires, if an administrator has set one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    muted_until_ms: Option<Moment>,
 }
 
 #[derive(Debug, Serialize)]
@@ -137,6 +140,7 @@ impl Summary {
             verdict: diagnosis.verdict,
             nodes: nodes(situation),
             arbiters: servers.map(arbiter).collect(),
+            muted_until_ms: report.and_then(|report| report.muted_until_ms),
         };
         summary.sentences = summary.headline().map(|(_, line)| line).collect();
         summary
@@ -168,6 +172,7 @@ impl Summary {
                 .iter()
                 .map(|finding| describe(finding, screen))
                 .collect(),
+            self.mute_line(),
             screen.paint(&self.node_table(screen.width)),
             screen.paint(&self.arbiter_table(screen.width)),
         ];
@@ -176,6 +181,13 @@ impl Summary {
             .filter(|text| !text.is_empty())
             .collect();
         filled.join("\n")
+    }
+
+    fn mute_line(&self) -> String {
+        match (&self.cluster, self.muted_until_ms) {
+            (Some(name), Some(until)) => mute::line(&name.escape_debug().to_string(), until),
+            (None, _) | (_, None) => String::new(),
+        }
     }
 
     /// Returns the parts of the verdict that neither its sentences nor the finding show.

@@ -1,8 +1,9 @@
 //! Replies to `corosync-qdevice-tool`.
 
+use libqdevice::base::Millis;
 use libqdevice::client::{self, Node, RunReport};
 use libqdevice::report::{Certificate, DeviceReport, NoTakeOver, check_take_over};
-use qdevice_health::events::NodeHealth;
+use qdevice_health::events::{NodeHealth, Outbox};
 use qdevice_health::judgement::Health;
 use qdevice_health::judgement::judge;
 use qdevice_system::clock::{self, heading, wall_moment};
@@ -27,6 +28,7 @@ pub(crate) struct State<'a> {
     pub(crate) health: &'a NodeHealth,
     pub(crate) is_unplanned_restart: bool,
     pub(crate) history: &'a Recorder,
+    pub(crate) outbox: &'a Outbox,
 }
 
 /// Answer to a request.
@@ -42,6 +44,10 @@ pub(crate) enum Answer {
     TestHooks,
     /// The device is being removed. The reply is empty.
     Forget,
+    /// The mail of the node must be muted. The reply is empty.
+    Mute(Millis),
+    /// The mute must end. The reply is empty.
+    Unmute,
     /// The node must take over. The reply is empty.
     TakeOver,
     /// The node must start a take-over, and drop it if the connection ends first.
@@ -99,6 +105,8 @@ pub(crate) fn answer(state: State<'_>, line: &[u8]) -> Answer {
         Ok(QdeviceRequest::Json(QdeviceJson::Hooks)) => return Answer::Hooks,
         Ok(QdeviceRequest::Json(QdeviceJson::TestHooks)) => return Answer::TestHooks,
         Ok(QdeviceRequest::Forget) => return Answer::Forget,
+        Ok(QdeviceRequest::Mute(length)) => return Answer::Mute(length),
+        Ok(QdeviceRequest::Unmute) => return Answer::Unmute,
         Ok(QdeviceRequest::Shutdown) => return Answer::Reply(Reply::done(), Then::Shutdown),
         Err(error) => error.into(),
     };
@@ -135,6 +143,8 @@ pub(crate) fn report(state: State<'_>) -> DeviceReport {
     report.shut_down = state.health.shut_down().to_vec();
     report.unplanned_restart = state.is_unplanned_restart;
     report.history_gap = state.history.gap();
+    let cluster = &state.node.config().cluster_name;
+    report.muted_until_ms = state.outbox.muted_until(report.heading.at_ms, cluster);
     if let Some(storage) = &mut report.storage {
         state.server_file.clone_into(&mut storage.file);
         if storage.failing.contains(&report.node) {

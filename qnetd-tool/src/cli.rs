@@ -9,6 +9,7 @@ use qdevice_cli::cli::Commands;
 use qdevice_cli::command_line::Operation;
 use qdevice_cli::history::HistoryOptions;
 use qdevice_cli::metrics::MetricsOptions;
+use qdevice_cli::mute::MuteOptions;
 use qdevice_cli::tool::Tool;
 use qdevice_system::answer::TextRequest;
 use qdevice_system::deadline::TimeoutOption;
@@ -90,6 +91,22 @@ pub(crate) enum Command {
     Watch,
     /// Test the daemon's hooks, for example by sending an email
     TestHooks,
+    /// Hold back the arbiter's email about one cluster for a while
+    Mute {
+        /// The cluster
+        #[arg(value_name = "CLUSTER")]
+        cluster: OsString,
+        #[command(flatten)]
+        options: MuteOptions,
+    },
+    /// End the mute of a cluster early
+    Unmute {
+        /// The cluster
+        #[arg(value_name = "CLUSTER")]
+        cluster: OsString,
+        #[command(flatten)]
+        options: ChangeOptions,
+    },
     /// Print or serve metrics
     Metrics(MetricsOptions),
     /// Print the command that a cluster's nodes run to join

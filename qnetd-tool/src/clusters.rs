@@ -9,7 +9,7 @@ use qdevice_cli::cli::Context;
 use qdevice_cli::screen::Screen;
 use qdevice_cli::table::table;
 use qdevice_cli::tool::{Exit, print, print_json};
-use qdevice_cli::words;
+use qdevice_cli::{mute, words};
 use qdevice_system::{Format, clock};
 use serde::Serialize;
 use std::collections::BTreeMap;
@@ -36,6 +36,9 @@ struct KnownCluster {
     /// As in `nodes --json`.
     #[serde(skip_serializing_if = "Option::is_none")]
     refused_copy: Option<RefusedCopy>,
+    /// When the mute of the cluster's mail expires, if an administrator has set one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    muted_until_ms: Option<Moment>,
 }
 
 #[derive(Debug, Serialize)]
@@ -69,6 +72,7 @@ impl Report {
             last_seen_ms: cluster.last_seen,
             nodes: cluster.report.iter().flat_map(nodes_of).collect(),
             refused_copy: cluster.report.and_then(|it| it.refused_copy),
+            muted_until_ms: cluster.muted_until,
         });
         Ok(Self {
             clusters: clusters.collect(),
@@ -84,7 +88,13 @@ impl Report {
         }
         let header = ["CLUSTER", "STATE", "LAST SEEN", "VERSIONS OF THE NODES"];
         let rows = self.clusters.iter().map(KnownCluster::row).collect();
-        screen.paint(&table(screen.width, &header, rows))
+        let mut text = screen.paint(&table(screen.width, &header, rows));
+        for cluster in &self.clusters {
+            if let Some(until) = cluster.muted_until_ms {
+                text += &mute::line(&cluster.name, until);
+            }
+        }
+        text
     }
 }
 

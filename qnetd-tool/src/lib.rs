@@ -13,6 +13,7 @@ mod fixture;
 mod forget;
 mod history;
 mod metrics;
+mod mute;
 mod reports;
 mod service;
 mod status;
@@ -72,6 +73,12 @@ fn execute(command: Command, context: &Context) -> Result<Exit, Failed> {
         Command::Security => reports::security(context)?,
         Command::Watch => reports::watch(context)?,
         Command::TestHooks => qdevice_cli::doctor::test_hooks(context),
+        Command::Mute { cluster, options } => {
+            mute::mute(context, &site(), reports::name_of(cluster), options)
+        }
+        Command::Unmute { cluster, options } => {
+            mute::unmute(context, &site(), reports::name_of(cluster), options)
+        }
         Command::Metrics(options) => reports::metrics(context, options),
         Command::Token(command) => certs::token(context, &site(), &command),
         Command::Certs(options) => certs::certs(context, site(), options),

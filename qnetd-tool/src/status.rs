@@ -3,14 +3,16 @@
 use crate::alarms;
 use crate::doctor::{self, ClusterDiagnosis, DAEMON, Diagnosis};
 use libqdevice::base::{Algorithm, ClusterName, NodeId, Vote};
-use libqdevice::report::{ClusterReport, Code, Heading, LostCluster, NodeReport, Severity};
+use libqdevice::report::{
+    ClusterReport, Code, Heading, LostCluster, MutedCluster, NodeReport, Severity,
+};
 use qdevice_admin::ClusterState;
 use qdevice_cli::cli::Context;
 use qdevice_cli::doctor::{describe, is_stopped, without_report};
 use qdevice_cli::screen::Screen;
 use qdevice_cli::table::{table, table_unless_empty};
 use qdevice_cli::tool::{Exit, print, print_json};
-use qdevice_cli::words;
+use qdevice_cli::{mute, words};
 use qdevice_health::checks::Finding;
 use qdevice_health::fix::by_hand;
 use qdevice_health::judgement;
@@ -39,6 +41,9 @@ pub(crate) fn run(
         server
             .unstable_clusters
             .retain(|one| is_wanted(one.cluster_name()));
+        server
+            .muted_clusters
+            .retain(|one| cluster.is_none_or(|wanted| wanted.to_string() == one.name));
     }
     let summary = Summary::of(clock::heading("qnetd-summary"), &diagnosis);
     let printed = match (context.format, cluster) {
@@ -48,7 +53,10 @@ pub(crate) fn run(
                 && summary.clusters.is_empty()
                 && summary.lost_clusters.is_empty() =>
         {
-            print(&format!("No node of cluster \"{name}\" is connected.\n"))
+            let mute = summary.mute_lines();
+            print(&format!(
+                "No node of cluster \"{name}\" is connected.\n{mute}"
+            ))
         }
         (Format::Text, _) => print(&summary.text(Screen::of_stdout())),
     };
@@ -91,6 +99,9 @@ pub(crate) struct Summary<'a> {
     clusters: Vec<Cluster<'a>>,
     /// The clusters that have used this arbiter in the last week, but have no connected node.
     lost_clusters: Vec<MissedCluster<'a>>,
+    /// The clusters whose mail an administrator has muted.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    muted_clusters: Vec<&'a MutedCluster>,
 }
 
 #[derive(Debug, Serialize)]
@@ -315,6 +326,7 @@ impl<'a> Summary<'a> {
             findings
         };
         let lost = server.into_iter().flat_map(|it| &it.lost_clusters);
+        let muted = server.into_iter().flat_map(|it| &it.muted_clusters);
         let mut summary = Self {
             heading,
             sentences: Vec::new(),
@@ -322,6 +334,7 @@ impl<'a> Summary<'a> {
             lost_clusters: lost
                 .map(|loss| MissedCluster::of(loss, diagnosis))
                 .collect(),
+            muted_clusters: muted.collect(),
             findings,
             clusters,
         };
@@ -360,6 +373,7 @@ impl<'a> Summary<'a> {
                 .map(|(severity, line)| screen.tint(severity, &line) + "\n")
                 .collect(),
             problems,
+            self.mute_lines(),
             screen.paint(&details),
             format!(
                 "This arbiter is listening on {}.\n{of_nodes}",
@@ -371,6 +385,20 @@ impl<'a> Summary<'a> {
             .filter(|text| !text.is_empty())
             .collect();
         filled.join("\n")
+    }
+
+    fn mute_lines(&self) -> String {
+        let count = self.muted_clusters.len();
+        if count > MAX_FINDINGS {
+            return format!(
+                "This host's mail about {count} clusters is MUTED. Run corosync-qnetd-tool \
+                 clusters to list them.\n"
+            );
+        }
+        let muted = self.muted_clusters.iter();
+        muted
+            .map(|one| mute::line(&one.name, one.until_ms))
+            .collect()
     }
 
     /// Returns a line about each cluster with a copy, and those about the quorum.

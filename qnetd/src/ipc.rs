@@ -1,8 +1,8 @@
 use crate::failures::Failures;
-use libqdevice::base::{ClusterName, Time};
+use libqdevice::base::{ClusterName, Millis, Time};
 use libqdevice::report::{Certificate, ClusterReport, History};
 use libqdevice::server::{Cursor, NoTakeOver, Server, list_text, status_text};
-use qdevice_health::events::ClusterHealth;
+use qdevice_health::events::{ClusterHealth, Outbox};
 use qdevice_system::clock::{self, heading, wall_moment};
 use qdevice_system::history::Recorder;
 use qdevice_system::ipc::{Piece, QnetdJson, QnetdRequest, Reply, SendMode};
@@ -24,6 +24,7 @@ pub(crate) struct Query<'a> {
     pub(crate) health: &'a ClusterHealth,
     pub(crate) is_unplanned_restart: bool,
     pub(crate) history: &'a Recorder,
+    pub(crate) outbox: &'a Outbox,
 }
 
 /// Answer to a query.
@@ -43,6 +44,10 @@ pub(crate) enum Answer {
     TakeOver(ClusterName),
     /// Forget a cluster that is not connected, then reply whether it was known.
     Forget(ClusterName),
+    /// Mute the mail about a cluster. The reply is empty.
+    Mute(ClusterName, Millis),
+    /// End the mute of a cluster. The reply is empty.
+    Unmute(ClusterName),
 }
 
 /// Answers a request line.
@@ -86,6 +91,8 @@ pub(crate) fn answer(server: &Server, query: Query<'_>) -> Answer {
             Some(_) => closing(Reply::error(&format!("Cluster {name} is connected"))),
             None => Answer::Forget(name),
         },
+        Ok(QnetdRequest::Mute(name, length)) => Answer::Mute(name, length),
+        Ok(QnetdRequest::Unmute(name)) => Answer::Unmute(name),
         Ok(QnetdRequest::Json(request)) => answer_in_json(server, request, query),
         Ok(QnetdRequest::Shutdown) => {
             tracing::debug!("IPC client requested shutdown");
@@ -133,6 +140,7 @@ fn answer_in_json(server: &Server, request: QnetdJson, query: Query<'_>) -> Answ
             report.history_gap = query.history.gap();
             report.lost_clusters = query.health.lost(clock::now(), report.heading.at_ms);
             report.unstable_clusters = query.health.unstable();
+            report.muted_clusters = query.outbox.muted_clusters(report.heading.at_ms);
             Reply::json(&report)
         }
         QnetdJson::Events => return Answer::Events,
@@ -236,9 +244,10 @@ const PAGE: usize = 4;
 mod tests {
     use super::*;
     use libqdevice::base::{NodeId, RingId};
-    use libqdevice::report::{ClusterList, ServerReport};
+    use libqdevice::report::{ClusterList, Moment, ServerReport};
     use libqdevice::server::{Action, Event, PeerId, QnetdSettings, ServerConfig};
     use libqdevice::wire::{Init, Message, PreInit};
+    use qdevice_health::events::Source;
 
     fn server(settings: QnetdSettings) -> Server {
         Server::new(ServerConfig {
@@ -259,6 +268,7 @@ mod tests {
             health: &ClusterHealth::default(),
             is_unplanned_restart: false,
             history: &Recorder::default(),
+            outbox: &Outbox::new(Source::Qnetd, Time::default(), Moment(0), clock::time_text),
         };
         answer(server, query)
     }
@@ -275,7 +285,9 @@ mod tests {
                 | Answer::Hooks
                 | Answer::TestHooks
                 | Answer::TakeOver(_)
-                | Answer::Forget(_) => {
+                | Answer::Forget(_)
+                | Answer::Mute(..)
+                | Answer::Unmute(_) => {
                     unreachable!("no test sends this request")
                 }
                 Answer::Piece(piece) => {

@@ -308,13 +308,16 @@ lost_quorum() {
 }
 
 silence() {
-    local hook=/etc/corosync/qdevice-hooks.d/mail
+    local guide=docs/guide/monitoring.md
     forget_history
-    documented node1 "mv $hook $hook.disabled" docs/guide/monitoring.md
+    documented node1 "$tool mute --for 4h" $guide
+    documented server 'corosync-qnetd-tool mute CLUSTER --for 4h' $guide
     loses_power node2 3
-    announces "node1 is silenced" 'degraded||' 'degraded|degraded|'
-    step node1 "mv $hook.disabled $hook"
-    announces "it then reports the open problem" '|degraded|' '||'
+    tries=120 soon "D-Bus is not muted" has_news signals 'degraded|degraded|'
+    announces "node1 and the arbiter are muted" '||' 'degraded|degraded|'
+    documented node1 "$tool unmute" $guide
+    documented server 'corosync-qnetd-tool unmute CLUSTER' $guide
+    announces "they then report the open problem" 'degraded|degraded|' '||'
     boots node2
     announces "and its end" 'ok|ok|'
 }

@@ -12,6 +12,7 @@ pub mod doctor;
 pub mod history;
 pub mod metrics;
 pub mod metrics_output;
+pub mod mute;
 pub mod screen;
 pub mod service;
 pub mod shutdown;

@@ -40,6 +40,16 @@ pub struct UnstableCluster {
     pub finding: ReportedFinding,
 }
 
+/// Cluster about which the server sends no mail for a while.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct MutedCluster {
+    /// Cluster name, escaped as in the log.
+    pub name: String,
+    /// When the mute expires.
+    pub until_ms: Moment,
+}
+
 impl LostCluster {
     /// Returns the name byte for byte.
     pub fn cluster_name(&self) -> ClusterName {

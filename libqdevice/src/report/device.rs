@@ -34,6 +34,9 @@ pub struct DeviceReport {
     /// The latest events, if they are missing from the history.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub history_gap: Option<HistoryGap>,
+    /// When the mute of this node's mail expires, if an administrator has set one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub muted_until_ms: Option<Moment>,
     /// Time after which votequorum discards the vote if the device does not renew it.
     pub timeout_ms: u64,
     /// How long votequorum waits for the vote of the device after a membership change.

@@ -20,7 +20,7 @@ mod quorum;
 mod server;
 mod take_over;
 
-pub use alarms::{LostCluster, UnstableCluster};
+pub use alarms::{LostCluster, MutedCluster, UnstableCluster};
 pub use code::Code;
 pub use decision::{Decision, History, Input, Outcome, Told, WhatIf};
 pub use device::{

@@ -1,4 +1,4 @@
-use super::{Heading, HistoryGap, LostCluster, Moment, UnstableCluster};
+use super::{Heading, HistoryGap, LostCluster, Moment, MutedCluster, UnstableCluster};
 use crate::base::{
     AboutNode, Algorithm, ClusterName, Heuristics, NodeId, NodeName, NodeNames, Protection, RingId,
     TieBreaker, TlsSupport, Vote,
@@ -48,6 +48,9 @@ pub struct ServerReport {
     /// Clusters with a problem that keeps returning.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unstable_clusters: Vec<UnstableCluster>,
+    /// Clusters whose mail an administrator has muted.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub muted_clusters: Vec<MutedCluster>,
 }
 
 /// Failure of a client: the server rejected or disconnected it.

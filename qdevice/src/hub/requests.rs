@@ -45,6 +45,7 @@ impl<C: Corosync> Hub<'_, C> {
             health: self.event_publisher.builder().node_health(),
             is_unplanned_restart: self.event_publisher.is_unplanned_restart(),
             history: self.event_publisher.history(),
+            outbox: self.event_publisher.outbox(),
         }
     }
 
@@ -119,6 +120,16 @@ impl<C: Corosync> Hub<'_, C> {
             Answer::TestHooks => self.hooks.test(Source::Qdevice, question),
             Answer::Forget => {
                 self.is_removed = true;
+                question.answer(Reply::done(), Then::Close);
+            }
+            Answer::Mute(length) => {
+                let cluster = self.node.config().cluster_name.clone();
+                self.event_publisher.mute(cluster, length);
+                question.answer(Reply::done(), Then::Close);
+            }
+            Answer::Unmute => {
+                let cluster = self.node.config().cluster_name.clone();
+                self.event_publisher.unmute(cluster);
                 question.answer(Reply::done(), Then::Close);
             }
             Answer::TakeOver => {

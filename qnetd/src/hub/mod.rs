@@ -196,6 +196,7 @@ impl Hub {
             health: &self.health,
             is_unplanned_restart: self.event_publisher.is_unplanned_restart(),
             history: self.event_publisher.history(),
+            outbox: self.event_publisher.outbox(),
         };
         match ipc::answer(&self.server, query) {
             Answer::Reply(reply, then) => question.answer(reply, then),
@@ -207,6 +208,16 @@ impl Hub {
             Answer::Hooks => hooks.report(question),
             Answer::TestHooks => hooks.test(Source::Qnetd, question),
             Answer::Forget(cluster) => question.answer(self.forget(&cluster), Then::Close),
+            Answer::Mute(cluster, length) => {
+                self.event_publisher.mute(cluster, length);
+                self.is_health_unsaved = true;
+                question.answer(Reply::done(), Then::Close);
+            }
+            Answer::Unmute(cluster) => {
+                self.event_publisher.unmute(cluster);
+                self.is_health_unsaved = true;
+                question.answer(Reply::done(), Then::Close);
+            }
             Answer::TakeOver(cluster) => {
                 self.event_publisher.history_mut().record(&events::Event {
                     cluster: Some(cluster.clone()),

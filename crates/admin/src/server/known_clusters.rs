@@ -7,7 +7,9 @@ use crate::shared::failure::Failure;
 use crate::shared::inventory::{self, read_crls};
 use anyhow::Result;
 use libqdevice::base::{ClusterName, Millis};
-use libqdevice::report::{ClusterList, ClusterReport, LostCluster, Moment, ServerReport};
+use libqdevice::report::{
+    ClusterList, ClusterReport, LostCluster, Moment, MutedCluster, ServerReport,
+};
 use libqdevice::server::StoredRegistry;
 use qdevice_health::events::{KnownClusters, StoredAlarms};
 use qdevice_health::incidents::{Kind, NodeEvent};
@@ -65,6 +67,8 @@ pub struct KnownCluster {
     pub last_seen: Option<Moment>,
     /// The daemon's report of a connected cluster.
     pub report: Option<ClusterReport>,
+    /// When the running daemon's mute of the cluster expires.
+    pub muted_until: Option<Moment>,
 }
 
 /// Returns all clusters that the arbiter knows, by their names as the log shows them.
@@ -79,6 +83,7 @@ pub fn known_clusters(site: &ArbiterSite) -> Result<BTreeMap<String, KnownCluste
         let status: ServerReport = site.daemon().ask(&QnetdJson::Status)?;
         let list: ClusterList = site.daemon().ask(&QnetdJson::List(None))?;
         (sources.lost, sources.connected) = (status.lost_clusters, list.clusters);
+        sources.muted = status.muted_clusters;
         sources.now = list.heading.at_ms;
     }
     Ok(sources.combine())
@@ -133,6 +138,7 @@ struct Sources {
     certified: BTreeMap<String, bool>,
     last_seen: BTreeMap<String, Moment>,
     lost: Vec<LostCluster>,
+    muted: Vec<MutedCluster>,
     connected: Vec<ClusterReport>,
     /// The time of `connected`.
     now: Moment,
@@ -171,11 +177,14 @@ impl Sources {
             last_seen.insert(name.clone(), self.now);
             reports.insert(name, cluster);
         }
+        let muted = self.muted.into_iter().map(|one| (one.name, one.until_ms));
+        let mut muted: BTreeMap<_, _> = muted.collect();
         let describe = |(name, state): (String, ClusterState)| {
             let cluster = KnownCluster {
                 state,
                 last_seen: last_seen.remove(&name),
                 report: reports.remove(&name),
+                muted_until: muted.remove(&name),
             };
             (name, cluster)
         };

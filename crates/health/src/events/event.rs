@@ -192,6 +192,10 @@ pub enum EventKind {
     ServerRefused,
     /// An administrator has requested a takeover.
     TakeOverRequested,
+    /// An administrator has muted this host's mail about a cluster.
+    MailMuted { length_ms: u32 },
+    /// An administrator has ended a mute before it expired.
+    MailUnmuted,
     /// A program on the arbiter host has signed a certificate, which the text describes.
     CertificateSigned,
     /// A program on the arbiter host has revoked a certificate, which the text describes.

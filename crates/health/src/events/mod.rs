@@ -18,7 +18,7 @@ pub use health::{
     ClusterHealth, KnownClusters, NodeHealth, NodeProblems, Troubles, UnknownCluster,
 };
 pub use history_filter::HistoryFilter;
-pub use mail::{Cleared, Delivery, Errand, Mail, Outbox, Receipt, StoredAlarms};
+pub use mail::{Cleared, Delivery, Errand, LONGEST_MUTE, Mail, Outbox, Receipt, StoredAlarms};
 pub use record::{Record, SCHEMA, Source};
 pub use server_events::{RejectionLimit, server_events};
 

@@ -167,6 +167,15 @@ impl fmt::Display for Event {
                 f,
                 "An administrator has requested a takeover of cluster {cluster}"
             ),
+            EventKind::MailMuted { length_ms } => write!(
+                f,
+                "An administrator has muted the mail about cluster {cluster} for {}",
+                duration((*length_ms).into())
+            ),
+            EventKind::MailUnmuted => write!(
+                f,
+                "An administrator has unmuted the mail about cluster {cluster}"
+            ),
             EventKind::CertificateSigned => write!(f, "Signed {text}"),
             EventKind::CertificateRevoked => write!(f, "Revoked {text}"),
             EventKind::TokenCreated => write!(f, "Created a token for cluster {cluster}, {text}"),

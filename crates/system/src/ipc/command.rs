@@ -1,5 +1,5 @@
 use super::NotSendable;
-use libqdevice::base::Verbosity;
+use libqdevice::base::{Millis, Verbosity};
 
 /// Command that a tool sends to its daemon. The reply is text for people, not JSON.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -21,6 +21,10 @@ pub enum Command {
     /// Stops reporting a cluster as lost, or on a node, closes its alarms at the next stop. The C
     /// program does not have this request.
     Forget,
+    /// Mutes the mail about a cluster for some time. The C program does not have this request.
+    Mute(Millis),
+    /// Ends a mute. The C program does not have this request.
+    Unmute,
 }
 
 /// Encodes a command as a line of at most `limit` bytes, with its line feed.
@@ -41,6 +45,8 @@ pub fn command_line(
         Command::ForceQuorum => b"force-quorum ".into(),
         Command::CheckForceQuorum => b"check-force-quorum ".into(),
         Command::Forget => b"forget ".into(),
+        Command::Mute(length) => format!("mute {} ", length.0).into(),
+        Command::Unmute => b"unmute ".into(),
         Command::Shutdown => b"shutdown ".into(),
     };
     if verbosity.is_verbose() {

@@ -1,6 +1,7 @@
 use super::words::{Quoting, Words};
 use super::{QdeviceJson, QnetdJson, RequestError};
-use libqdevice::base::{ClusterName, Verbosity};
+use libqdevice::base::{ClusterName, Millis, Verbosity};
+use qdevice_health::events::LONGEST_MUTE;
 
 /// Request from `corosync-qnetd-tool` to its daemon. [C: qnetd-ipc.c, `qnetd_ipc_parse_line`]
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -18,6 +19,10 @@ pub enum QnetdRequest {
     TakeOver(ClusterName),
     /// Stops reporting a cluster as lost. The C program does not have this request.
     Forget(ClusterName),
+    /// Mutes the mail about a cluster for some time. The C program does not have this request.
+    Mute(ClusterName, Millis),
+    /// Ends a mute. The C program does not have this request.
+    Unmute(ClusterName),
     /// Request for a reply in JSON. The C program does not have this request.
     Json(QnetdJson),
     /// Stops the daemon after the reply.
@@ -43,6 +48,11 @@ impl QnetdRequest {
             b"security" => Ok(Self::Security),
             b"take-over" => cluster(words).map(Self::TakeOver),
             b"forget" => cluster(words).map(Self::Forget),
+            b"mute" => {
+                let length = mute_length(&words.next_word())?;
+                Ok(Self::Mute(cluster(words)?, length))
+            }
+            b"unmute" => cluster(words).map(Self::Unmute),
             b"json" => QnetdJson::parse(&mut words).map(Self::Json),
             _ => Err(RequestError::Unknown(command)),
         }
@@ -89,6 +99,10 @@ pub enum QdeviceRequest {
     /// Closes the alarms of the node at the next stop, because its device is being removed. The C
     /// program does not have this request.
     Forget,
+    /// Mutes the mail of the node for some time. The C program does not have this request.
+    Mute(Millis),
+    /// Ends a mute. The C program does not have this request.
+    Unmute,
     /// Request for a reply in JSON. The C program does not have this request.
     Json(QdeviceJson),
     /// Stops the daemon after the reply.
@@ -112,9 +126,18 @@ impl QdeviceRequest {
             b"force-quorum" => Ok(Self::ForceQuorum),
             b"check-force-quorum" => Ok(Self::CheckForceQuorum),
             b"forget" => Ok(Self::Forget),
+            b"mute" => mute_length(&words.next_word()).map(Self::Mute),
+            b"unmute" => Ok(Self::Unmute),
             b"json" => QdeviceJson::parse(&mut words).map(Self::Json),
             _ => Err(RequestError::Unknown(command)),
         }
+    }
+}
+
+fn mute_length(word: &[u8]) -> Result<Millis, RequestError> {
+    match String::from_utf8_lossy(word).parse() {
+        Ok(millis) if (1..=LONGEST_MUTE.0).contains(&millis) => Ok(Millis(millis)),
+        Ok(_) | Err(_) => Err(RequestError::InvalidMute),
     }
 }
 
@@ -209,6 +232,22 @@ mod tests {
         let parse = |line: &[u8]| QnetdRequest::parse(line).unwrap_err().to_string();
         assert_eq!(parse(b" \n"), "No command specified");
         assert_eq!(parse(b"\"a b\" status\n"), "Unknown command 'a b'");
+    }
+
+    #[test]
+    fn mute_needs_a_limited_length() {
+        assert_eq!(
+            QnetdRequest::parse(b"mute 2592000000 cluster \"a b\" \n"),
+            Ok(QnetdRequest::Mute("a b".into(), LONGEST_MUTE))
+        );
+        assert_eq!(
+            QnetdRequest::parse(b"mute 1\n"),
+            Err(RequestError::NoCluster)
+        );
+        for line in ["mute\n", "mute 0\n", "mute 4h\n", "mute 2592000001\n"] {
+            let parsed = QdeviceRequest::parse(line.as_bytes());
+            assert_eq!(parsed, Err(RequestError::InvalidMute), "{line}");
+        }
     }
 
     #[test]

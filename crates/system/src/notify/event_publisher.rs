@@ -1,6 +1,9 @@
 use super::Feed;
 use crate::clock;
 use crate::history::Recorder;
+use crate::log::tell;
+use libqdevice::base::{ClusterName, Millis};
+use libqdevice::report::Moment;
 use qdevice_health::events::{Event, EventKind, Outbox, Restart, Source, StoredAlarms};
 use tokio::sync::mpsc::{self, Receiver, Sender};
 
@@ -83,6 +86,32 @@ impl<B> EventPublisher<B> {
 
     pub const fn outbox_mut(&mut self) -> &mut Outbox {
         &mut self.outbox
+    }
+
+    /// Mutes the mail about a cluster, and records that in the log and the history.
+    pub fn mute(&mut self, cluster: ClusterName, length: Millis) {
+        let wall = Moment(clock::wall_millis());
+        self.outbox.mute(wall, &cluster, length);
+        let length_ms = length.0;
+        self.record_order(cluster, EventKind::MailMuted { length_ms });
+    }
+
+    /// Ends the mute of a cluster, if it has one.
+    pub fn unmute(&mut self, cluster: ClusterName) {
+        let wall = Moment(clock::wall_millis());
+        if self.outbox.muted_until(wall, &cluster).is_some() {
+            self.outbox.unmute(&cluster);
+            self.record_order(cluster, EventKind::MailUnmuted);
+        }
+    }
+
+    fn record_order(&mut self, cluster: ClusterName, kind: EventKind) {
+        let event = Event {
+            cluster: Some(cluster),
+            ..kind.into()
+        };
+        tell!(Notice, "{event}");
+        self.history.record(&event);
     }
 
     /// Returns the outbox together with the builder, whose problems it mails.

@@ -59,6 +59,7 @@ impl Server {
             lost_clusters: Vec::new(),
             unplanned_restart: false,
             history_gap: None,
+            muted_clusters: Vec::new(),
             unstable_clusters: Vec::new(),
         }
     }

@@ -10,6 +10,7 @@
 //! topic       the mailed problems and the unsent news of one cluster
 //! rate_limit  limits the mails about a problem that keeps returning
 //! notices     events that have no all-clear
+//! mutes       the clusters whose mail is muted
 //! compose     writes the mail
 //! backlog     mails that only some recipients have received
 //! outbox      groups the news, and keeps it until a mail server has accepted it
@@ -20,6 +21,7 @@
 mod backlog;
 mod compose;
 mod message;
+mod mutes;
 mod notices;
 mod outages;
 mod outbox;
@@ -27,4 +29,5 @@ mod rate_limit;
 mod topic;
 
 pub use compose::{Cleared, Mail};
+pub use mutes::LONGEST_MUTE;
 pub use outbox::{Delivery, Errand, Outbox, Receipt, StoredAlarms};

@@ -3,6 +3,7 @@
 use super::backlog::{AFTER_REJECTION, Backlog, LONGEST_RETRY, next_pause};
 use super::compose::{Cluster, Mail, compose};
 use super::message::{Calendar, HOUR, Message, short};
+use super::mutes::Mutes;
 use super::notices::Notices;
 use super::rate_limit::{RateLimit, must_wait};
 use super::topic::Topic;
@@ -11,7 +12,7 @@ use crate::events::health::{Course, RECONNECTING, Tracker, Troubles};
 use crate::events::{EventKind, Record, Source};
 use crate::times::TimeText;
 use libqdevice::base::{ClusterName, Millis, StoredFault, Time, parse_stored};
-use libqdevice::report::{HealthLevel, Moment};
+use libqdevice::report::{HealthLevel, Moment, MutedCluster};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -63,6 +64,8 @@ struct Contents {
     notices: Notices,
     #[serde(default, skip_serializing_if = "Backlog::is_empty")]
     backlog: Backlog,
+    #[serde(default, skip_serializing_if = "Mutes::is_empty")]
+    mutes: Mutes,
 }
 
 /// A task for the thread that runs the hooks.
@@ -192,9 +195,36 @@ impl Outbox {
         )
     }
 
-    /// Whether the recipient has yet to receive an alarm or its all-clear.
+    /// Whether the recipient has yet to receive an alarm or its all-clear, about a cluster that is
+    /// not muted.
     pub fn is_unfinished(&self) -> bool {
-        self.contents.topics.values().any(Topic::is_unfinished)
+        self.unmuted().any(|(_, topic)| topic.is_unfinished())
+    }
+
+    fn unmuted(&self) -> impl Iterator<Item = (&String, &Topic)> {
+        let Contents { topics, mutes, .. } = &self.contents;
+        topics.iter().filter(|(name, _)| !mutes.contains(name))
+    }
+
+    /// Treats a cluster for some time as if there were no mail hook. `wall` is the present time.
+    pub fn mute(&mut self, wall: Moment, cluster: &ClusterName, length: Millis) {
+        self.contents.mutes.start(wall, key(cluster), length);
+        self.silence_cluster(&key(cluster));
+        self.is_changed = true;
+    }
+
+    pub fn unmute(&mut self, cluster: &ClusterName) {
+        self.contents.mutes.remove(&key(cluster));
+        self.is_changed = true;
+    }
+
+    /// Returns the end of a cluster's mute. `None` if it is not muted at the time `wall`.
+    pub fn muted_until(&self, wall: Moment, cluster: &ClusterName) -> Option<Moment> {
+        self.contents.mutes.until(wall, &key(cluster))
+    }
+
+    pub fn muted_clusters(&self, wall: Moment) -> Vec<MutedCluster> {
+        self.contents.mutes.report(wall)
     }
 
     /// Handles an event that the outbox [wants](Self::wants).
@@ -202,13 +232,21 @@ impl Outbox {
         let event = &record.event;
         let clock = self.clock(now);
         let is_health = event.kind == EventKind::HealthChanged;
+        let is_muted = |name: &&_| self.muted_until(Moment(record.at_ms), name).is_some();
+        let muted = event.cluster.as_ref().filter(is_muted);
         if is_health {
             self.note_health(now, record);
-        } else {
+        } else if muted.is_none() {
             let next_mail = self.contents.next_mail;
             self.contents.notices.note(clock, next_mail, record);
         }
         self.is_changed = true;
+        if let Some(cluster) = muted {
+            self.silence_cluster(&key(cluster));
+            // The outbox must look again, but without moving the mail about other clusters.
+            self.wake_at.get_or_insert(now);
+            return;
+        }
         // A node has only one cluster, and may be fenced at any moment. The arbiter waits for the
         // news of other clusters.
         let is_inquorate = event.change.map(|it| it.new) == Some(HealthLevel::Inquorate.word());
@@ -282,6 +320,7 @@ impl Outbox {
             return None;
         }
         self.gather_until = None;
+        self.is_changed |= self.contents.mutes.expire(wall);
         if !self.has_hook {
             self.sending = Some(Vec::new());
             return Some(Errand::FindHook);
@@ -292,10 +331,13 @@ impl Outbox {
         let mail = self.write(now, wall, &troubled, &|name, tracker| {
             Record::new(self.source, 0, wall.0, describe(name, tracker))
         });
-        let topics = &mut self.contents.topics;
-        // A topic without news keeps its times until its first mail has been accepted.
+        let Contents { topics, mutes, .. } = &mut self.contents;
+        // A topic without news keeps its times until its first mail has been accepted, which for a
+        // muted cluster may be after a restart.
         if mail.is_none() {
-            topics.retain(|_, topic| topic.is_unfinished());
+            topics.retain(|name, topic| {
+                topic.is_unfinished() || mutes.contains(name) && troubled.contains_key(name)
+            });
         }
         let is_waiting =
             !troubled.is_empty() || !topics.is_empty() || self.contents.notices.due_at().is_some();
@@ -369,7 +411,7 @@ impl Outbox {
         // After a start, the stored problems are present until the nodes have connected.
         let has_looked = self.started_at.after(RECONNECTING) <= now;
         let mut clusters = Vec::new();
-        for (name, topic) in &self.contents.topics {
+        for (name, topic) in self.unmuted() {
             let trouble = troubled.get(name);
             let tracker = trouble.map(|(_, tracker)| *tracker);
             let open = tracker.map_or_else(Vec::new, |it| it.current_problems(now));
@@ -493,6 +535,14 @@ impl Outbox {
         }
         let topics = &mut self.contents.topics;
         topics.retain(|_, topic| topic.is_unfinished());
+    }
+
+    /// Does the same as [`silence`](Self::silence) for one cluster.
+    fn silence_cluster(&mut self, name: &str) {
+        self.contents.limits.remove(name);
+        if let Some(topic) = self.contents.topics.get_mut(name) {
+            topic.silence();
+        }
     }
 
     const fn clock(&self, now: Time) -> u64 {

@@ -209,7 +209,7 @@ impl Topic {
             .take_if(|latest| is_delivered && latest.headline.is_some());
     }
 
-    /// Drops the news, because mail is switched off. Returns whether there was any.
+    /// Drops the news, because mail is switched off or muted. Returns whether there was any.
     ///
     /// The last mail is then outdated, so the problems that are open when mail is switched on again
     /// are mailed.

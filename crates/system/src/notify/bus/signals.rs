@@ -110,6 +110,8 @@ pub fn signal(record: &Record) -> Option<(&'static str, Structure<'static>)> {
         | EventKind::VoteWithheld { .. }
         | EventKind::ServerRefused
         | EventKind::TakeOverRequested
+        | EventKind::MailMuted { .. }
+        | EventKind::MailUnmuted
         | EventKind::CertificateSigned
         | EventKind::CertificateRevoked
         | EventKind::TokenCreated

@@ -65,6 +65,7 @@ pub fn device_report(node: &Node, heading: Heading, wall: Wall<'_>) -> DeviceRep
         shut_down: Vec::new(),
         unplanned_restart: false,
         history_gap: None,
+        muted_until_ms: None,
         timeout_ms: config.timeout.0.into(),
         sync_timeout_ms: config.sync_timeout.0.into(),
         about: config.about.clone(),

@@ -11,7 +11,7 @@ use serde_json::{Value, from_str, to_vec};
 use std::mem::take;
 
 pub(super) struct Mailbox {
-    outbox: Outbox,
+    pub(super) outbox: Outbox,
     /// The answer of the mail server, and the seconds that it takes.
     pub(super) server: (Delivery, u64),
     answer: Option<(Time, Delivery)>,

@@ -6,6 +6,7 @@ mod histories;
 mod mail;
 mod mailbox;
 mod memory;
+mod mutes;
 mod repeats;
 mod sight;
 mod situations;

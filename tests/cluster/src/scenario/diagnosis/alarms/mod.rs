@@ -51,6 +51,11 @@ pub(super) fn scenarios() -> Vec<Scenario> {
             operation::mail_outage,
         ),
         scenario(
+            "alarms-mute",
+            "node 1 dies while the other hosts are muted, and their daemons are restarted",
+            operation::mute,
+        ),
+        scenario(
             "alarms-shutdown",
             "node 1 shuts down, the connection of node 2 is reset, and node 2 shuts down too",
             operation::shutdown,

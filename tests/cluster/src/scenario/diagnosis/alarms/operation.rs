@@ -48,6 +48,34 @@ fn expect_failed_hooks(site: &Site<'_>) -> Result<()> {
     Ok(())
 }
 
+pub(super) fn mute(site: &mut Site<'_>) -> Result<()> {
+    const MUTED: &str = "mail about cluster \"test\" is MUTED until";
+    site.tool(N2, &["mute", "--for", "4h"])?.success("mute")?;
+    site.tool(ARBITER, &["mute", "test", "--for", "4h"])?
+        .success("mute")?;
+    site.cut_power(N1)?;
+    for place in [N2, ARBITER] {
+        site.expect_event(place, &json!({"problems": ["node-missing"]}))?;
+    }
+    site.cluster.restart_qdevice(2, Duration::ZERO)?;
+    pause(5)?;
+    site.shut_down(ARBITER)?;
+    site.cluster.start_qnetd(&[])?;
+    // A daemon mails a stored problem once the nodes have had the time to connect.
+    pause(40)?;
+    site.expect_mails(1, [&[]; 3])?;
+    for place in [N2, ARBITER] {
+        site.expect_output(place, &["status"], MUTED)?;
+        site.expect_output(place, &["history"], "muted the mail about cluster test")?;
+    }
+    crate::reports::check(site.cluster)?;
+    site.tool(N2, &["unmute"])?.success("unmute")?;
+    site.expect_mails(30, [&[], &["n1"], &[]])?;
+    site.tool(ARBITER, &["mute", "test", "--for", "2s"])?
+        .success("mute")?;
+    site.expect_mails(30, [&[], &[], &["n1"]])
+}
+
 pub(super) fn shutdown(site: &mut Site<'_>) -> Result<()> {
     let stopped = json!({"problems": ["node-stopped"], "planned": true});
     site.shut_down(N1)?;
