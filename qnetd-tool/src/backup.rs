@@ -109,24 +109,28 @@ fn restore_file(
 ) -> Result<()> {
     service::certificates(site)?;
     let was_running = site.is_running();
-    let has_nodes = was_running && has_plain_nodes(site)?;
-    let supervisor = site.supervisor;
-    if was_running && supervisor == Supervisor::Container {
-        let restore = "run --rm -i --volumes-from CONTAINER --entrypoint corosync-qnetd-certutil IMAGE --restore - <FILE";
-        let [stop, start] = ["stop", "start"].map(|action| supervisor.command(action, QNETD.0));
-        bail!(Problem::by_hand(
-            "Restoring a backup requires stopping the arbiter, which would terminate this container",
-            format!("on the host, run {stop} && {} {restore}; {start}", engine())
-        ));
+    let nodes = if was_running {
+        protection_of_nodes(site)?
+    } else {
+        Vec::new()
+    };
+    let obstacle = Obstacle::find(site, was_running, &nodes);
+    // A dry run also serves to check last night's backup, for which nobody stops the arbiter.
+    if let (Some(obstacle), false) = (obstacle, change.is_dry_run()) {
+        bail!(obstacle.problem());
     }
     let backup = ServerCertificates::read_backup(file)?;
     let database = database_of(site, &backup).unwrap_or_else(|| site.database.clone());
     let site = &site.clone().with_database(database);
     let contents = service::certificates(site)?.check_restore(&backup)?;
     change.note(&contents.join("\n"));
+    if let Some(obstacle) = obstacle {
+        change.note(obstacle.note());
+        return Ok(());
+    }
     let danger = "If this arbiter takes over the name or address of the one that was backed up, the original must stay off. \
         Otherwise both halves of a cluster can get a vote.";
-    if has_nodes || site.has_served() || site.may_have_nodes()? {
+    if !nodes.is_empty() || site.has_served() || site.may_have_nodes()? {
         change.confirm(&format!(
             "{danger}\nNodes have already used this arbiter. They will lose their vote if the backup contains a different CA or \
              lists them as revoked."
@@ -171,15 +175,63 @@ fn restore_file(
     Ok(())
 }
 
-/// Whether nodes without TLS are connected. Fails if nodes use the present certificates.
-fn has_plain_nodes(site: &ArbiterSite) -> Result<bool> {
+fn protection_of_nodes(site: &ArbiterSite) -> Result<Vec<Protection>> {
     let list: ClusterList = site.daemon().ask(&QnetdJson::List(None))?;
-    let mut nodes = list.clusters.iter().flat_map(|cluster| &cluster.nodes);
-    if nodes.any(|node| node.protection != Protection::Plain) {
-        bail!(Problem::by_hand(
-            "Clusters are already using this arbiter, so nothing was changed",
-            "run corosync-qnetd-tool status to list them. If they need this backup, stop corosync-qnetd and run this command again"
-        ));
+    let nodes = list.clusters.iter().flat_map(|cluster| &cluster.nodes);
+    Ok(nodes.map(|node| node.protection).collect())
+}
+
+/// Reason why a restore must not stop the running arbiter.
+#[derive(Debug, Clone, Copy)]
+enum Obstacle {
+    /// Connected nodes use the present certificates.
+    InUse,
+    Container,
+}
+
+impl Obstacle {
+    fn find(site: &ArbiterSite, is_running: bool, nodes: &[Protection]) -> Option<Self> {
+        if nodes.iter().any(|one| *one != Protection::Plain) {
+            Some(Self::InUse)
+        } else if is_running && site.supervisor == Supervisor::Container {
+            Some(Self::Container)
+        } else {
+            None
+        }
     }
-    Ok(!list.clusters.is_empty())
+
+    fn problem(self) -> Problem {
+        match self {
+            Self::InUse => Problem::by_hand(
+                "Clusters are already using this arbiter, so nothing was changed",
+                "run corosync-qnetd-tool status to list them. If they need this backup, stop \
+                 corosync-qnetd and run this command again",
+            ),
+            Self::Container => {
+                let restore = "run --rm -i --volumes-from CONTAINER --entrypoint \
+                               corosync-qnetd-certutil IMAGE --restore - <FILE";
+                let command = |action| Supervisor::Container.command(action, QNETD.0);
+                let [stop, start] = ["stop", "start"].map(command);
+                Problem::by_hand(
+                    "Restoring a backup requires stopping the arbiter, which would terminate this \
+                     container",
+                    format!("on the host, run {stop} && {} {restore}; {start}", engine()),
+                )
+            }
+        }
+    }
+
+    /// Returns the result of a dry run whose backup has passed the checks.
+    const fn note(self) -> &'static str {
+        match self {
+            Self::InUse => {
+                "The backup is usable. A real restore would be refused here, because clusters are \
+                 using this arbiter."
+            }
+            Self::Container => {
+                "The backup is usable. A real restore would be refused here, because it would \
+                 terminate this container."
+            }
+        }
+    }
 }

@@ -21,6 +21,10 @@ rebuilt_arbiter() {
     soon "the nodes are back" votes 2
     check "the listing has every cluster" has_states 'gone enrolled trial connected waiting enrolled'
 
+    for _ in 1 2; do
+        documented server 'corosync-qnetd-tool backup /root/qnetd.tar --yes' docs/guide/tasks.md
+    done
+    documented server 'corosync-qnetd-tool restore /root/qnetd.tar --dry-run' docs/guide/tasks.md
     step server 'corosync-qnetd-tool backup qnetd.tar'
     step server 'corosync-qnetd-tool certs revoke gone --yes'
     check "the revocation asks for a backup" grep 'would undo' "$work/output"

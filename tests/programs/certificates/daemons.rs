@@ -60,6 +60,18 @@ $TOOL certs revoke c --node n0 2>&1 && exit 5
 $TOOL certs revoke c --node n0 --yes
 ";
 
+/// Shell script that makes a backup twice and checks it, all while the node is connected.
+const NIGHTLY: &str = r"
+file=/etc/corosync/qnetd.tar
+for night in 1 2; do
+    $TOOL backup $file --yes && $TOOL restore $file --dry-run || exit 5
+done
+head -c 2000 $file >$file.cut
+$TOOL restore $file.cut --dry-run 2>&1 && exit 4
+$TOOL restore $file --yes 2>&1 && exit 3
+corosync-qdevice-tool -s | grep -q Connected$
+";
+
 pub(crate) const CONF: &str = "totem {
  version: 2
  cluster_name: c
@@ -290,4 +302,22 @@ fn revocation_fails_beside_unknown_certificate() {
     let variables = format!("TOOL={}", tool.display());
     let output = run_daemons(&host, Daemons::Ours, &variables, REVOKE);
     assert!(output.contains("newer than a backup"), "{output}");
+}
+
+#[test]
+fn dry_run_checks_a_backup_of_a_busy_arbiter() {
+    let Some(host) = enrolled_with_key(OURS, OURS, "p256") else {
+        return;
+    };
+    let tool = servers::ours("corosync-qnetd-tool");
+    let variables = format!("TOOL={}", tool.display());
+    let output = run_daemons(&host, Daemons::Ours, &variables, NIGHTLY);
+    for (words, count) in [
+        ("\nClusters: c\n", 2),
+        ("The backup is usable", 2),
+        ("not a complete backup", 1),
+        ("already using this arbiter", 1),
+    ] {
+        assert_eq!(output.matches(words).count(), count, "{words}: {output}");
+    }
 }
