@@ -61,7 +61,7 @@ mailbox_has() { mailbox "$1" | grep -- "$2"; }
 # These read the disk of a machine, which may be off. A signal ClientRejected shows as "rejected".
 # Restarts are counted separately, because the speed of the boot decides whether they share a mail
 # with the all-clear.
-restarts_of() { mailbox "$1" | grep -o '"event":"unplanned-restart"' | sed 's/.*/restart/' | xargs; }
+restarts_of() { mailbox_has "$1" '^Subject: .*(unplanned-restart)' | sed 's/.*/restart/' | xargs; }
 mails_of() { mailbox "$1" | sed -n -e '/(unplanned-restart)$/d' -e 's/^Subject: corosync-.* //p' | tr -d '()' | xargs; }
 signals_of() {
     sed -n -e 's/.*"HealthChanged".*"data":\["trial","[a-z]*","\([a-z]*\)".*/\1/p' -e 's/.*"ClientRejected".*/rejected/p' \

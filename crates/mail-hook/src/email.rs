@@ -18,7 +18,6 @@ pub(crate) struct Input {
     pub(crate) source: String,
     pub(crate) subject: String,
     pub(crate) text: String,
-    pub(crate) json: String,
     /// The only recipient, if the daemon repeats an email that the others already have.
     pub(crate) only: Option<String>,
     /// Recipients that must get an older email first.
@@ -39,7 +38,6 @@ impl Input {
             source: variable("_SOURCE"),
             subject,
             text: variable("_TEXT"),
-            json: variable("_JSON"),
             only: env::var("COROSYNC_EVENT_TO").ok(),
             skipped: variable("_SKIP")
                 .split_whitespace()
@@ -130,10 +128,9 @@ impl<'a> Email<'a> {
         for recipient in recipients {
             message = message.to(with_domain(recipient, &host.name)?.into());
         }
-        let text = format!("{}\n\n{}", input.text.replace(". ", ".\n"), input.json);
         let body = SinglePart::builder()
             .header(ContentType::TEXT_PLAIN)
-            .body(text);
+            .body(input.text.replace(". ", ".\n"));
         let message = message
             .singlepart(body)
             .map_err(|error| format!("Cannot create the email: {error}"))?;

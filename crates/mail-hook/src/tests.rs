@@ -77,7 +77,6 @@ impl Host {
             source: "qnetd".to_owned(),
             subject: self.news.clone(),
             text: format!("{}. Check it.", self.news),
-            json: "{\"node\":1}".to_owned(),
             only: self.only.clone(),
             skipped: self.skipped.clone(),
         };
@@ -126,7 +125,7 @@ fn assert_has(text: &str, part: &str) {
 }
 
 #[test]
-fn email_has_summary_text_and_json() {
+fn email_has_summary_and_only_the_text() {
     let host = Host::new();
     assert_eq!(host.run(ALARM).0, 0);
     let sent = host.sent();
@@ -135,7 +134,8 @@ fn email_has_summary_text_and_json() {
         "\nSubject: corosync-qnetd on arbiter: n1 is missing\n",
     );
     assert_has(&sent, "\nAuto-Submitted: auto-generated\n");
-    assert_has(&sent, "\n\nn1 is missing.\nCheck it.\n\n{\"node\":1}\n");
+    let (_, body) = sent.split_once("\n\n").unwrap();
+    assert_eq!(body, "n1 is missing.\nCheck it.\n");
 }
 
 #[test]

@@ -103,9 +103,9 @@ sends_through_relay() { # MACHINE TOOL
     soon "so it does with the domain of the mail server" on node3 "grep -r '^Return-Path: <.*@$1.example.net>' /var/mail"
 }
 
-# relayed PATTERN: whether a mail of a node has reached the relay of strict_relay with such a line
-# of JSON.
-relayed() { mailbox_has node3 '^{.*"source":"qdevice"' | grep "$1"; }
+# relayed PATTERN: whether a mail of a node has reached the relay of strict_relay with such a
+# subject.
+relayed() { mailbox_has node3 '^Subject: corosync-qdevice' | grep "$1"; }
 
 # node1 starts alone, as one of four nodes with names of 30 letters.
 long_names() {
@@ -118,11 +118,11 @@ long_names() {
         step node1 "sed -i '/^nodelist/a node {\\nname: $name$id\\nnodeid: $id\\nring0_addr: 10.0.0.1$id\\n}' $conf"
     done
     step node1 'systemctl start corosync corosync-qdevice'
-    tries=320 soon "the relay gets an alarm with a long line of JSON" relayed '"new":"inquorate".*}$'
+    tries=320 soon "the relay gets an alarm with long lines" relayed '(inquorate)$'
     step server 'systemctl start corosync-qnetd'
     step node1 "systemctl stop corosync; cp /root/two-nodes $conf; systemctl start corosync corosync-qdevice"
     step node2 'systemctl start corosync corosync-qdevice'
-    tries=120 soon "and its all-clear" relayed '"new":"ok"'
+    tries=120 soon "and its all-clear" relayed '(ok)$'
 }
 
 removed_device() {
@@ -130,7 +130,7 @@ removed_device() {
         'COROSYNC_EVENT=health-changed COROSYNC_EVENT_SOURCE=qdevice /usr/share/corosync-qdevice/hooks/mail'
     soon "and says why" finds node1 journalctl 'Add that line to your wrapper'
     step node2 'ip route add blackhole 10.0.0.1/32'
-    tries=120 soon "node1 reports that node2 has lost the arbiter" relayed '"problems":\["node-apart"\]'
+    tries=120 soon "node1 reports that node2 has lost the arbiter" relayed 'node2 is not connected to'
     step node2 "$tool remove --yes"
     # The daemon must keep notifying systemd while it waits for a hook that takes longer than its
     # watchdog timeout.
@@ -142,7 +142,7 @@ removed_device() {
     # for a queue run.
     step node1 'sendmail -q'
     check "the wait for the mail is not mistaken for a stalled disk" warns_of_nothing 'stalled disk'
-    soon "the removal of its own device closes that alarm" relayed '"new":"ok","reason":"removed"'
+    soon "the removal of its own device closes that alarm" relayed 'no longer monitored (ok)$'
 }
 
 # Boots only the arbiter host, and enables its mail hook.

@@ -1,4 +1,4 @@
-//! Situations from everyday operation, judged by the JSON in the mails.
+//! Situations from everyday operation, judged by the JSON of the mails.
 
 use super::site::{ARBITER, MAIL_OUTAGE, N1, N2, Site, pause};
 use crate::interrupt;

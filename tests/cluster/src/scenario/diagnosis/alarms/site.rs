@@ -23,16 +23,19 @@ const MAIL_TIMEOUT: Duration = Duration::from_secs(60);
 /// `sendmail` fails temporarily while this file exists.
 pub(super) const MAIL_OUTAGE: &str = "/usr/local/sbin/sendmail.down";
 const MAILBOX: &str = "/var/log/corosync/mailbox";
+/// `sendmail` writes the JSON that the mail hook has got with each mail to this file.
+const MAILED: &str = "/var/log/corosync/mailed";
 /// A second hook writes the JSON of each `health-changed` event to this file.
 const EVENTS: &str = "/var/log/corosync/events";
 const INSTALL: &str = r#"hostname "$1"
     mount -t tmpfs -o mode=755 none /usr/local/sbin
-    printf '#!/bin/sh\ntest -e $0.down && exit 75\n{ cat; echo; } >>%s\n' "$2" >/usr/local/sbin/sendmail
+    printf '#!/bin/sh\ntest -e $0.down && exit 75\n{ cat; echo; } >>%s\nprintenv COROSYNC_EVENT_JSON >>%s\n' "$2" "$5" >/usr/local/sbin/sendmail
     chmod 755 /usr/local/sbin/sendmail
     install "$4" /usr/local/sbin/mail-hook
     sed -i 's|^exec .*|exec mail-hook|' /etc/corosync/mail
     install -m 666 /dev/null "$2"
     install -m 666 /dev/null "$3"
+    install -m 666 /dev/null "$5"
     printf '#!/bin/sh\ntest $1 != health-changed || printenv COROSYNC_EVENT_JSON >>%s\n' "$3" >/etc/corosync/events
     install -D -t /etc/corosync/qnetd/hooks.d /etc/corosync/mail /etc/corosync/events
     install -D -t /etc/corosync/qdevice-hooks.d /etc/corosync/mail /etc/corosync/events"#;
@@ -59,7 +62,9 @@ impl<'a> Site<'a> {
             host.write("/etc/corosync/plugin", PLUGIN)?;
             host.succeed(
                 "sh",
-                &["-ec", INSTALL, "sh", name, MAILBOX, EVENTS, &program],
+                &[
+                    "-ec", INSTALL, "sh", name, MAILBOX, EVENTS, &program, MAILED,
+                ],
             )?;
         }
         site.cluster.boot()?;
@@ -145,13 +150,9 @@ impl<'a> Site<'a> {
         Ok(self.host(place)?.run("python3", &args)?.stdout)
     }
 
+    /// Reads the mails of a host, and joins the lines that were wrapped for transport.
     pub(super) fn mailbox(&self, place: Place) -> Result<String> {
-        self.unwrapped(place, MAILBOX)
-    }
-
-    /// Reads a file, and joins the lines of mails that were wrapped for transport.
-    fn unwrapped(&self, place: Place, file: &str) -> Result<String> {
-        let text = self.host(place)?.read(file)?;
+        let text = self.host(place)?.read(MAILBOX)?;
         Ok(text
             .replace("=\n", "")
             .replace("\n ", " ")
@@ -166,9 +167,9 @@ impl<'a> Site<'a> {
         self.expect_nagios(ARBITER, "OK", "1 clusters")
     }
 
-    /// Waits until the JSON in the last mail of a host has these fields.
+    /// Waits until the JSON of the last mail of a host has these fields.
     pub(super) fn expect_record(&self, place: Place, fields: &Value) -> Result<()> {
-        self.expect_last(place, MAILBOX, fields)
+        self.expect_last(place, MAILED, fields)
     }
 
     /// Waits until the last event about the health of a host has these fields, whether or not it is
@@ -201,7 +202,7 @@ impl<'a> Site<'a> {
                 MAIL_TIMEOUT,
                 || {
                     let mailed = self
-                        .records(place, MAILBOX)?
+                        .records(place, MAILED)?
                         .iter()
                         .filter(|record| record["event"] == "unplanned-restart")
                         .count();
@@ -218,7 +219,8 @@ impl<'a> Site<'a> {
 
     fn records(&self, place: Place, file: &str) -> Result<Vec<Value>> {
         Ok(self
-            .unwrapped(place, file)?
+            .host(place)?
+            .read(file)?
             .lines()
             .filter_map(|line| serde_json::from_str(line).ok())
             .collect())
