@@ -28,14 +28,25 @@ pub(crate) fn both_sides(report: &ClusterReport) -> Option<String> {
 
 /// Gives the nodes' own addresses too if a NAT hides them.
 fn place(addresses: &ClusterAddresses) -> String {
-    let list = |all: &BTreeSet<String>| all.iter().cloned().collect::<Vec<_>>().join(", ");
-    if addresses.local.is_empty() {
-        list(&addresses.hosts)
-    } else {
-        let (hosts, local) = (list(&addresses.hosts), list(&addresses.local));
-        format!("{hosts} (locally {local})")
+    let ClusterAddresses { hosts, local } = addresses;
+    if local.is_empty() {
+        return list(hosts, MAX_ADDRESSES);
+    }
+    let of_hosts = hosts.len().min(MAX_ADDRESSES - 1);
+    let (hosts, local) = (list(hosts, of_hosts), list(local, MAX_ADDRESSES - of_hosts));
+    format!("{hosts} (locally {local})")
+}
+
+fn list(addresses: &BTreeSet<String>, limit: usize) -> String {
+    let shown: Vec<&str> = addresses.iter().take(limit).map(String::as_str).collect();
+    match addresses.len() - shown.len() {
+        0 => shown.join(", "),
+        more => format!("{} and {more} more", shown.join(", ")),
     }
 }
+
+/// Limit for the addresses of one side. A mail cuts a long text, and would lose the fix at its end.
+const MAX_ADDRESSES: usize = 3;
 
 pub(crate) const COPY_FIX: &str = "stop corosync-qdevice on all nodes of the copy, and give that \
     cluster another cluster_name before you start it again. If the original is the one that is \

@@ -3,6 +3,7 @@
 use super::mail::last_record;
 use super::sight::{ARBITER, N2};
 use super::world::World;
+use crate::judgement::COPY_FIX;
 use libqdevice::base::RejectReason;
 use libqdevice::report::{ClusterAddresses, RefusedCopy};
 use serde_json::json;
@@ -52,4 +53,33 @@ fn alarm_ends_when_the_copy_has_stopped() {
     world.copy = None;
     world.run(400);
     assert_eq!(world.mails(), ["", "", "ok"]);
+}
+
+#[test]
+fn mail_about_a_large_copy_ends_with_its_fix() {
+    let addresses = |network: u32, count: u32| {
+        let address = |node| format!("2001:db8:{network}:1111:2222:3333:4444:{node}");
+        (10..10 + count).map(address).collect()
+    };
+    let mut world = World::healthy();
+    world.copy = Some(RefusedCopy {
+        connected: ClusterAddresses {
+            hosts: addresses(1, 32),
+            ..ClusterAddresses::default()
+        },
+        refused: ClusterAddresses {
+            hosts: addresses(2, 1),
+            local: addresses(3, 32),
+        },
+    });
+    world.reject(N2, RejectReason::Refused.word(), 5);
+    let text = &world.mailboxes[ARBITER].mails[0].text;
+    assert_eq!(text.matches("2001:db8:").count(), 6, "{text}");
+    for words in [
+        ":12 and 29 more are",
+        ":11 and 30 more) are",
+        &COPY_FIX[1..],
+    ] {
+        assert!(text.contains(words), "{text}");
+    }
 }
