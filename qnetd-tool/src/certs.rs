@@ -249,7 +249,7 @@ fn list(context: &Context, site: &ArbiterSite) -> Result<Exit> {
 
 fn renew(site: &ArbiterSite, change: &mut Change, options: &RenewOptions) -> Result<()> {
     let Some(cluster) = options.cluster.as_deref() else {
-        ServerCertificates::of(site).check_renew()?;
+        ServerCertificates::of(site).check_renew(options.days)?;
         let renew = || ServerCertificates::of(site).renew(options.days);
         if let Some(end) = change.step("Renew the arbiter's certificate", renew)? {
             change.note(&format!(

@@ -1,7 +1,8 @@
 //! The commands of `corosync-qnetd-tool` that work on the certificate database.
 
 use crate::arbiter::{Arbiter, join};
-use crate::host::{Host, OURS, RunResult};
+use crate::host::{Host, OURS, RunResult, SERVER_DB};
+use crate::several_cas::add_with_certutil;
 use bed::servers::ours;
 use bed::skip;
 use std::fs;
@@ -77,6 +78,24 @@ fn dry_run_fails_with_unusable_file() {
         "restore /etc/corosync/old.tar",
         "has signed certificates for d",
     );
+}
+
+#[test]
+fn dry_run_fails_if_nothing_can_be_renewed() {
+    let Some(host) = Host::with_scripts() else {
+        return;
+    };
+    host.run_ok(OURS.server, &["-i"]);
+    let before = host.files("qnetd");
+    assert_eq!(tool(&host, "certs renew --dry-run").exit, Some(0));
+    assert_eq!(host.files("qnetd"), before);
+
+    // The arbiter's only certificate is from a CA whose key is elsewhere.
+    add_with_certutil(&host, "Other", "-k ec -q nistp256");
+    for nickname in ["QNetd Cert", "Other CA"] {
+        host.run_ok("certutil", &["-F", "-d", SERVER_DB, "-n", nickname]);
+    }
+    assert_fails_alike(&host, "certs renew", "QNetd Cert");
 }
 
 #[test]

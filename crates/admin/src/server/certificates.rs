@@ -7,7 +7,7 @@ use crate::server::restore::{self, Restored};
 use crate::server::revocation::{self, Revocation, Revoked};
 use crate::server::site::ArbiterSite;
 use crate::server::tokens::{self, Issued, TokenRequest};
-use crate::server::{authorities, bundle, ca, check};
+use crate::server::{bundle, ca, check};
 use crate::shared::env::Env;
 use crate::shared::failure::Failure;
 use crate::shared::findings::Findings;
@@ -108,12 +108,8 @@ impl<'a> ServerCertificates<'a> {
         super::superseded::listing(self.site).map_err(error)
     }
 
-    /// Needs only the CA, because a renewal also replaces a lost certificate or key.
-    pub fn check_renew(&self) -> Result<()> {
-        Database::existing_files(self.dir).map_err(error)?;
-        authorities::existing_authority(self.dir)
-            .map(drop)
-            .map_err(error)
+    pub fn check_renew(&self, days: Option<Days>) -> Result<()> {
+        renewal::check_server(self.site, days).map_err(error)
     }
 
     /// Renews the certificates of the server itself. Returns the date on which the first expires.

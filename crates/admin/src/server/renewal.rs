@@ -154,30 +154,25 @@ fn certificate_to_renew(
     )))
 }
 
+/// Fails if [`renew_server`] would. It signs the certificates, but does not store them.
+pub(super) fn check_server(site: &ArbiterSite, days: Option<Days>) -> Result<(), CertError> {
+    Database::existing_files(&site.database)?;
+    let _locked = lock(&site.database)?;
+    for nickname in nicknames_to_renew(site)? {
+        successor(&site.database, &nickname, days)?;
+    }
+    Ok(())
+}
+
 /// Renews the server's certificates that a CA of this database has issued, and replaces a lost one.
 /// Returns the date on which the first of them expires.
 pub(super) fn renew_server(site: &ArbiterSite, days: Option<Days>) -> Result<String, CertError> {
     let dir = &site.database;
     Database::existing_files(dir)?;
     let locked = lock(dir)?;
-    let mut nicknames = BTreeSet::new();
-    let present = server_nicknames(dir)?;
-    for nickname in &present {
-        match issuer_of(dir, &*newest(dir, nickname)?) {
-            Ok(Some(_)) => nicknames.insert(nickname.clone()),
-            Ok(None) | Err(CertError::KeyType { .. } | CertError::Unsupported(_)) => continue,
-            Err(error) => return Err(error),
-        };
-    }
-    if nicknames.is_empty() {
-        nicknames.extend(site.nicknames());
-    } else if site.uses_database() {
-        let listed = site.nicknames().into_iter();
-        nicknames.extend(listed.filter(|nickname| !present.contains(nickname)));
-    }
     let mut renewed = Vec::new();
     let mut ends = BTreeSet::new();
-    for nickname in nicknames {
+    for nickname in nicknames_to_renew(site)? {
         let (certificate, key) = successor(dir, &nickname, days)?;
         ends.insert(Description::of(&certificate)?.end);
         renewed.push((nickname, certificate, key));
@@ -197,6 +192,26 @@ pub(super) fn renew_server(site: &ArbiterSite, days: Option<Days>) -> Result<Str
         ends.pop_first()
             .expect("a server has at least one nickname"),
     ))
+}
+
+fn nicknames_to_renew(site: &ArbiterSite) -> Result<BTreeSet<String>, CertError> {
+    let dir = &site.database;
+    let mut nicknames = BTreeSet::new();
+    let present = server_nicknames(dir)?;
+    for nickname in &present {
+        match issuer_of(dir, &*newest(dir, nickname)?) {
+            Ok(Some(_)) => nicknames.insert(nickname.clone()),
+            Ok(None) | Err(CertError::KeyType { .. } | CertError::Unsupported(_)) => continue,
+            Err(error) => return Err(error),
+        };
+    }
+    if nicknames.is_empty() {
+        nicknames.extend(site.nicknames());
+    } else if site.uses_database() {
+        let listed = site.nicknames().into_iter();
+        nicknames.extend(listed.filter(|nickname| !present.contains(nickname)));
+    }
+    Ok(nicknames)
 }
 
 /// Issues a new certificate for the key of the server's certificate with this nickname.
