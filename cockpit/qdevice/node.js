@@ -2,7 +2,7 @@
 import { dropObsoleteErrors, onAction, onStart } from "./actions.js";
 import { readHistory, showEntries } from "./history.js";
 import { Daemon, isAdministrator, report } from "./host.js";
-import { $, count, fact, h, redraw, showSentences, showText, withPort } from "./page.js";
+import { $, count, fact, h, redraw, showSentences, showText, timeText, withPort } from "./page.js";
 import { showFindings } from "./problems.js";
 import { Source } from "./source.js";
 /** @typedef {import("./host.js").Finding} Finding */
@@ -124,6 +124,7 @@ function facts() {
     return [
         ...arbiters.map(([host, port, isConnected]) =>
             ["Arbiter", `${withPort(host, port)}, ${isConnected ? "connected" : "not connected"}`]),
+        ...status.muted_until_ms ? [["Email", `muted until ${timeText(status.muted_until_ms)}`]] : [],
         ["Algorithm", device.Algorithm],
         ["Heuristics", heuristicsText(device)],
     ];

@@ -4,7 +4,7 @@ import { addEvent, refusedNodes } from "./events.js";
 import { readHistory, showEntries } from "./history.js";
 import { Daemon, isAdministrator, report, values } from "./host.js";
 import {
-    $, cockpit, count, fact, h, queued, redraw, showSentences, showText, withPort,
+    $, cockpit, count, fact, h, queued, redraw, showSentences, showText, timeText, withPort,
 } from "./page.js";
 import { absent, absentStates, label, read } from "./model.js";
 import { draw } from "./picture.js";
@@ -29,6 +29,7 @@ let manager;
  * Report of the command `status`. It has no verdicts without administrative access.
  * @type {{listen?: string, sentences?: string[], clusters?: {name: string, sentence: string}[],
  *   lost_clusters?: {name: string, state: string}[],
+ *   muted_clusters?: {name: string, until_ms: number}[],
  *   history_gap?: unknown,
  *   findings?: {code: string, text: string, remedy: string, cluster?: string}[]}}
  */
@@ -164,6 +165,9 @@ function showAlerts() {
             .map(([subject, end]) => `The certificate ${subject} expires on ${day(end)}. To see what to do, run corosync-qnetd-tool doctor.`);
     if (manager?.Tls === "off") {
         alerts.push("TLS is off, so anyone who can reach this arbiter can impersonate a node.");
+    }
+    for (const { name, until_ms } of status.muted_clusters ?? []) {
+        alerts.push(`This host's email about cluster ${name} is muted until ${timeText(until_ms)}.`);
     }
     redraw($("alerts"), alerts, text => h("li", {}, text));
     $("plain").hidden = !plain;

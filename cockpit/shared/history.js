@@ -1,7 +1,7 @@
 // @ts-check
 /** The history of a daemon, which only an administrator can read. */
 import { report } from "./host.js";
-import { $, cockpit, h, redraw } from "./page.js";
+import { $, cockpit, h, redraw, timeText } from "./page.js";
 
 /** Number of entries that the history shows at first, and that each request for older ones adds. */
 const ENTRIES = 10;
@@ -20,14 +20,6 @@ const ENTRIES = 10;
 const UNREAD = { entries: [], hasOlder: false };
 
 const isGap = (/** @type {Entry} */ { event }) => event === "events-missed";
-
-/** Formats a moment as the tools do, but in the time zone of the browser. */
-function timeText(/** @type {number} */ millis) {
-    const offset = -new Date(millis).getTimezoneOffset(), minutes = Math.abs(offset);
-    const digits = String(Math.floor(minutes / 60) * 100 + minutes % 60).padStart(4, "0");
-    const local = new Date(millis + offset * 60_000).toISOString().slice(0, 19).replace("T", " ");
-    return `${local} ${offset ? (offset < 0 ? "-" : "+") + digits : "UTC"}`;
-}
 
 /** Returns an element of a list of entries, with a line for each sentence. */
 export function entry(/** @type {Entry} */ item) {

@@ -106,6 +106,14 @@ export const count = (/** @type {number} */ number, /** @type {string} */ thing)
 /** Formats a host with its port. An IPv6 address gets brackets. */
 export const withPort = (/** @type {string} */ host, /** @type {number|string} */ port) => `${host.includes(":") ? `[${host}]` : host}:${port}`;
 
+/** Formats a moment as the tools do, but in the time zone of the browser. */
+export function timeText(/** @type {number} */ millis) {
+    const offset = -new Date(millis).getTimezoneOffset(), minutes = Math.abs(offset);
+    const digits = String(Math.floor(minutes / 60) * 100 + minutes % 60).padStart(4, "0");
+    const local = new Date(millis + offset * 60_000).toISOString().slice(0, 19).replace("T", " ");
+    return `${local} ${offset ? (offset < 0 ? "-" : "+") + digits : "UTC"}`;
+}
+
 /** Shows a text. An unchanged one is not set again, or screen readers would repeat it. */
 export function showText(/** @type {HTMLElement} */ parent, /** @type {string} */ text) {
     redraw(parent, [text], () => h("span", {}, text));

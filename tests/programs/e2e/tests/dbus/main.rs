@@ -13,6 +13,7 @@ mod cockpit_changes;
 mod cockpit_freshness;
 mod cockpit_hidden;
 mod cockpit_host;
+mod cockpit_mute;
 mod cockpit_status;
 mod flood;
 mod forced;
