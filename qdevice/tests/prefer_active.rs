@@ -3,6 +3,7 @@
 
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
+use bed::namespaces::{Mount, enter};
 use bed::{script, skip};
 use std::fs;
 use std::process::Command;
@@ -156,7 +157,6 @@ fn node_in_standby_loses() {
 /// Starts a process that looks like virtual machine 100, and runs the command `$1` after the shell
 /// command `$2`.
 const PROXMOX_NODE: &str = r#"
-mount -t tmpfs tmpfs /run
 mkdir /run/qemu-server /run/etc /run/work
 mount -t overlay -o lowerdir=/etc,upperdir=/run/etc,workdir=/run/work overlay /etc
 mkdir -p /etc/pve/ha
@@ -170,9 +170,9 @@ timeout 20 "$1"
 
 /// Whether a node that runs guest 100 is active, after a shell command in `/etc/pve/ha`.
 fn is_active_after(command: &str) -> bool {
-    let output = Command::new("unshare")
-        .args(["--mount", "--net", "--pid", "--fork", "--mount-proc"])
-        .args(["sh", "-ec", PROXMOX_NODE, "sh", PROGRAM, command])
+    let options = ["--net", "--pid", "--fork", "--mount-proc"];
+    let output = enter(&options, &[Mount::Empty("/run")], "sh")
+        .args(["-ec", PROXMOX_NODE, "sh", PROGRAM, command])
         .output()
         .unwrap();
     let is_passive = output.stderr.ends_with(b"corosync-qdevice: passive node\n");

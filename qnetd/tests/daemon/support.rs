@@ -49,7 +49,7 @@ impl TestEnv {
     /// Like [`command_of`](Self::command_of), but without the options for the listening address.
     pub(crate) fn command_without_address(&self, program: &str) -> Command {
         let mut command = Command::new(program);
-        let settings = bed::host::private_settings(program.as_ref(), self.dir.path());
+        let settings = bed::machine::private_settings(program.as_ref(), self.dir.path());
         command.args(["-s", "off", "-S", &settings]);
         command
     }

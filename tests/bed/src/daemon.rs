@@ -137,7 +137,7 @@ impl Server {
         let address = free_address()?;
         let (ip, port) = (address.ip().to_string(), address.port().to_string());
         let folder = TempDir::new()?;
-        let files = crate::host::private_settings(program, folder.path());
+        let files = crate::machine::private_settings(program, folder.path());
         let mut command = Command::new(program);
         command.args(["-s", "off", "-l", &ip, "-p", &port, "-S", &files]);
         command.args(options);

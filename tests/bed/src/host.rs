@@ -1,12 +1,12 @@
 //! A simulated machine: its own network, mounts and host name, entered with `nsenter`.
 
 use crate::cleanup::{self, MARK};
-use crate::namespaces::{KEPT, READY};
+use crate::namespaces::{self, Mount};
 use crate::process::{self, Finished, SHORT_TIMEOUT};
 use anyhow::{Context as _, Result, ensure};
 use std::ffi::OsStr;
 use std::fs;
-use std::io::{BufRead as _, BufReader};
+use std::io::{self, BufRead as _, BufReader};
 use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
@@ -23,7 +23,21 @@ const TOOL: Duration = Duration::from_secs(90);
 const SEARCH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
 /// Options of `unshare` and `nsenter` for the namespaces of a host.
-const NAMESPACES: [&str; 4] = ["--mount", "--net", "--uts", "--"];
+const NAMESPACES: [&str; 3] = ["--mount", "--net", "--uts"];
+
+/// Directories of a host that are stored on disk. Each entry has the name outside the host, then
+/// the path inside.
+pub const KEPT: [(&str, &str); 3] = [
+    ("etc", "/etc/corosync"),
+    ("lib", "/var/lib/corosync"),
+    ("log", "/var/log/corosync"),
+];
+
+/// Directories in `/run` that the programs expect.
+const RUNTIME: [&str; 3] = ["/run/corosync-qdevice", "/run/corosync-qnetd", "/run/dbus"];
+
+/// Line that [`hold`] prints when programs can enter the host.
+const READY: &str = "ready";
 
 /// Environment variables that programs in a host inherit.
 const INHERITED: [&str; 4] = ["TZ", "RUST_BACKTRACE", "LD_LIBRARY_PATH", OLD_KERNEL];
@@ -43,23 +57,27 @@ pub struct Host {
 impl Host {
     /// Creates a host that keeps its files in `folder`, which must not exist.
     ///
-    /// `helper` is the path of the test program. Its command `hold` keeps the namespaces open.
+    /// `helper` is a program whose command `hold FOLDER` calls [`hold`].
     pub fn new(helper: &Path, folder: PathBuf) -> Result<Self> {
         let name = folder
             .file_name()
             .unwrap_or(OsStr::new("host"))
             .to_string_lossy()
             .into_owned();
-        fs::create_dir_all(&folder).with_context(|| folder.display().to_string())?;
-        let mut command = Command::new("unshare");
-        command.args(NAMESPACES).arg(helper);
+        let mut mounts = vec![Mount::Empty("/dev/shm"), Mount::Empty("/run")];
+        for (kept, place) in KEPT {
+            let kept = folder.join(kept);
+            fs::create_dir_all(&kept).with_context(|| kept.display().to_string())?;
+            mounts.push(Mount::Stored(kept, place));
+        }
+        let mut command = namespaces::enter(&NAMESPACES, &mounts, helper);
         command.arg("hold").arg(&folder);
         set_environment(&mut command, &folder);
         let holder = command
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .spawn()
-            .context("cannot start unshare")?;
+            .context("cannot start the script enter")?;
         let mut host = Self {
             name,
             folder,
@@ -112,6 +130,7 @@ impl Host {
         command
             .args(["--target", &self.pid().to_string()])
             .args(NAMESPACES)
+            .arg("--")
             .arg(program);
         set_environment(&mut command, &self.folder);
         command
@@ -166,6 +185,17 @@ impl Host {
         Ok(())
     }
 
+    /// Installs the stand-in for `systemctl` in `/run/bin`, unless the host has had it before.
+    pub fn install_systemctl(&self) -> Result<()> {
+        let stored = "/var/lib/corosync/systemctl";
+        if !self.outside(stored)?.exists() {
+            self.write(stored, include_str!("../systemctl"))?;
+            self.succeed("mkdir", &["-p", "/run/systemd/system"])?;
+            self.succeed("install", &["-D", stored, "/run/bin/systemctl"])?;
+        }
+        Ok(())
+    }
+
     /// Returns the path of the file with the output of a program.
     #[must_use]
     pub fn output_of(&self, program: &str) -> PathBuf {
@@ -213,12 +243,24 @@ impl Drop for Host {
             let _ = cleanup::kill_all(&self.folder);
         }
         if let Err(error) = self.holder.wait() {
-            eprintln!(
-                "real-cluster: cannot end the holder of host {}: {error}",
-                self.name
-            );
+            eprintln!("Cannot end the holder of host {}: {error}", self.name);
         }
     }
+}
+
+/// Keeps the namespaces of a host open until standard input closes, and then kills its processes.
+///
+/// Only the test program holds the other end of this input. So the processes of a host end with the
+/// test program, even if that is killed.
+pub fn hold(folder: &Path) -> Result<()> {
+    for place in RUNTIME {
+        fs::create_dir(place).with_context(|| place.to_owned())?;
+    }
+    println!("{READY}");
+    io::copy(&mut io::stdin(), &mut io::sink())?;
+    // An error does not matter: the test program no longer exists.
+    let _ = cleanup::kill_all(folder);
+    Ok(())
 }
 
 /// Sets the environment and the process group of a command.

@@ -30,7 +30,7 @@ static CHANGED: Condvar = Condvar::new();
 /// Installs the signal handler.
 ///
 /// A second signal ends the test program immediately. The processes of the hosts then end too (see
-/// `namespaces`).
+/// [`hold`](crate::host::hold)).
 pub fn listen() -> Result<()> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
@@ -52,7 +52,7 @@ pub fn listen() -> Result<()> {
             first.await;
             *interrupted() = true;
             CHANGED.notify_all();
-            eprintln!("real-cluster: interrupted, cleaning up");
+            eprintln!("Interrupted, cleaning up.");
             std::future::poll_fn(|task| poll_any(&mut signals, task)).await;
             std::process::exit(EXIT_CODE.into());
         });

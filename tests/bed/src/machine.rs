@@ -4,18 +4,6 @@ use crate::{bus, namespaces};
 use std::path::Path;
 use std::process::Command;
 
-/// Directories outside `/etc/corosync` and `/run` from which our programs would learn about the
-/// machine's own cluster.
-///
-/// A simulated host mounts an empty directory over each one that exists.
-pub const HIDDEN: [&str; 5] = [
-    "/etc/default",
-    "/etc/sysconfig",
-    "/etc/pve",
-    "/var/lib/pve-cluster",
-    "/var/lib/corosync-qnetd",
-];
-
 /// Returns whether a daemon is ours. The installed one may be, and only the C version rejects
 /// `--help`.
 #[must_use]

@@ -1,11 +1,58 @@
-//! Runs a test in its own namespaces, isolated from the machine's bus, corosync and processes.
+//! Runs a program or a test in its own namespaces, isolated from the machine's bus, corosync and
+//! processes. The script `enter` creates them.
 
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
-use crate::{host, skip};
+use crate::skip;
+use std::ffi::OsStr;
 use std::fs;
+use std::path::PathBuf;
 use std::process::Command;
 use std::sync::atomic::{AtomicBool, Ordering};
+
+/// Path of the script behind [`enter`], for tests that start a host from a script of their own.
+pub const ENTER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/enter");
+
+/// A private directory of a host, with the path under which its programs see it.
+#[derive(Debug)]
+pub enum Mount {
+    /// Starts empty and disappears with the host.
+    Empty(&'static str),
+    /// Is stored in this directory of the real machine.
+    Stored(PathBuf, &'static str),
+}
+
+/// Returns a command that runs a program in a new mount namespace, and in those that the `options`
+/// of `unshare` add.
+pub fn enter(options: &[&str], mounts: &[Mount], program: impl AsRef<OsStr>) -> Command {
+    let mut command = Command::new(ENTER);
+    command.arg(options.join(" "));
+    for mount in mounts {
+        match mount {
+            Mount::Empty(place) => command.args(["empty", place]),
+            Mount::Stored(source, place) => command.arg(source).arg(place),
+        };
+    }
+    command.arg("--").arg(program);
+    command
+}
+
+/// Like [`enter`], but the program also has its own processes and an empty `/etc/corosync`.
+///
+/// When the command dies, the kernel kills everything inside, so no process is left behind.
+pub fn isolate(options: &[&str], program: impl AsRef<OsStr>) -> Command {
+    let options = [
+        &["--pid", "--fork", "--kill-child", "--mount-proc"],
+        options,
+    ]
+    .concat();
+    let mut command = enter(&options, &[Mount::Empty("/etc/corosync")], program);
+    // Process ids start at 1 inside, so names made from them would collide in the shared directory.
+    command
+        .env("TMPDIR", "/run")
+        .env_remove("DBUS_SYSTEM_BUS_ADDRESS");
+    command
+}
 
 /// Requirements of an isolated test.
 #[derive(Debug, Clone, Copy)]
@@ -29,25 +76,14 @@ impl IsolatedTest<'_> {
     #[must_use]
     pub fn is_inside(self, name: &str) -> bool {
         if std::env::var_os(INSIDE).is_some_and(|test| test == name) {
-            empty(&host::HIDDEN);
-            empty(&["/etc/corosync"]);
             return true;
         }
         if skip::without_namespaces() || skip::without(self.programs) {
             return false;
         }
-        // When unshare dies, the kernel kills everything inside, so no process is left behind.
-        let output = Command::new("unshare")
-            .args(["--mount", "--pid", "--fork", "--kill-child", "--mount-proc"])
-            .args(self.options)
-            .arg("--")
-            .arg(std::env::current_exe().unwrap())
-            .args(["--exact", name, "--nocapture"])
+        let output = isolate(self.options, std::env::current_exe().unwrap())
+            .args(["--exact", name, "--nocapture", "--include-ignored"])
             .env(INSIDE, name)
-            // Process ids start at 1 inside, so names made from them would collide in the shared
-            // directory.
-            .env("TMPDIR", "/run")
-            .env_remove("DBUS_SYSTEM_BUS_ADDRESS")
             .env_remove(skip::LOG)
             .output()
             .unwrap();

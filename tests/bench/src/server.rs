@@ -83,7 +83,7 @@ impl Server {
             file("lock").display(),
             file("socket").display()
         );
-        if bed::host::is_ours(&program.path) {
+        if bed::machine::is_ours(&program.path) {
             // The C program does not have these settings.
             all = format!(
                 "{all},state_file={},event_hook={}",
@@ -97,7 +97,7 @@ impl Server {
         }
         // The kernel kills the server when the benchmark ends, even after SIGKILL.
         let mut command = Command::new("setpriv");
-        bed::host::hide_bus(&mut command);
+        bed::machine::hide_bus(&mut command);
         command
             .args(["--pdeathsig", "KILL", "--"])
             .arg(&program.path)

@@ -11,7 +11,7 @@ use real_cluster::program::{Pairing, Programs, missing_system};
 use real_cluster::report::Tally;
 use real_cluster::runner::{self, Plan};
 use real_cluster::scenario::{self, RandomRun, Scenario};
-use real_cluster::{demo, fake_server, idle, interrupt, messages, namespaces, run_folder, watcher};
+use real_cluster::{demo, fake_server, host, idle, interrupt, messages, run_folder, watcher};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
@@ -220,7 +220,7 @@ fn run(words: &ArgMatches) -> Result<ExitCode> {
         }
         Some(("hold", words)) => {
             let folder: &PathBuf = words.get_one("folder").context("no folder")?;
-            namespaces::hold(folder)?;
+            host::hold(folder)?;
         }
         Some(("fake-server", words)) => {
             let fake_server: &String = words.get_one("fake_server").context("no fake server")?;

@@ -23,16 +23,10 @@
 //! bus         a system bus on a host, and a monitor for its signals
 //! reports     checks the output of our tools
 //! exporter    checks the output of corosync's tools
-//! host        a simulated machine
 //! disk        snapshots of a host, and a full disk
-//! namespaces  keeps the namespaces of a host open
 //! daemon      a program that runs in a host
 //! watcher     prints the quorum status of a node
-//! process     runs programs with a time limit
-//! cleanup     kills the processes of a cluster
 //! run_folder  temporary directory of a test run
-//! clock       clock that all processes share
-//! interrupt   ends a test run on a signal
 //! ```
 //!
 //! Nothing outlives a test run. Dropping a value stops its programs. If the test program is killed,
@@ -40,8 +34,6 @@
 
 pub mod arbiters;
 pub mod bus;
-pub mod cleanup;
-pub mod clock;
 pub mod cluster;
 pub mod conf;
 pub mod daemon;
@@ -49,19 +41,15 @@ pub mod demo;
 pub mod disk;
 pub mod exporter;
 pub mod fake_server;
-pub mod host;
 pub mod idle;
-pub mod interrupt;
 pub mod keys;
 pub mod messages;
 pub mod model_comparison;
-pub mod namespaces;
 pub mod network;
 pub mod node;
 pub mod normalize;
 pub mod overlap;
 pub mod pacemaker;
-pub mod process;
 pub mod program;
 pub mod quorum_status;
 pub mod replay;
@@ -76,3 +64,5 @@ pub mod suite;
 pub mod table;
 pub mod votes;
 pub mod watcher;
+
+pub use bed::{cleanup, clock, host, interrupt, process};

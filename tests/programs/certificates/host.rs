@@ -1,5 +1,6 @@
 //! Simulated hosts: each has its own `/etc/corosync`, `/var/lib` and `/run` in a mount namespace.
 
+use bed::namespaces::{self, Mount};
 use bed::{servers, skip};
 use libqdevice::report::Code;
 use qdevice_health::checks::{self, Finding};
@@ -157,11 +158,16 @@ impl Host {
     /// Creates a command that runs on this host. Our programs create P-256 keys unless `args` has a
     /// key type.
     pub(crate) fn command(&self, program: &str, args: &[&str]) -> Command {
-        let mut command = Command::new("unshare");
+        let mut mounts = vec![
+            Mount::Stored(self.etc().into(), "/etc/corosync"),
+            Mount::Stored(self.path("lib"), "/var/lib"),
+            Mount::Stored(self.path("run"), "/run"),
+        ];
+        if self.path("volume").is_dir() {
+            mounts.push(Mount::Stored(self.path("volume"), SERVER_DB));
+        }
+        let mut command = namespaces::enter(&[], &mounts, program);
         command
-            .args(["-m", "sh", "-c", INSIDE])
-            .arg(self.etc())
-            .arg(program)
             .args(with_fast_key(program, args))
             .stdin(Stdio::null());
         command
@@ -377,12 +383,6 @@ pub(crate) fn create_dirs(root: &Path) {
         fs::create_dir_all(root.join(dir)).unwrap();
     }
 }
-
-/// Shell script that mounts the host's directories and then executes the program.
-pub(crate) const INSIDE: &str = "mount --bind \"$0\" /etc/corosync && mount --bind \"$0/lib\" /var/lib && \
-mount --bind \"$0/run\" /run && \
-for it in /etc/default /etc/sysconfig /etc/pve; do [ ! -d $it ] || mount -t tmpfs -o mode=755 none $it || exit 9; done && \
-{ [ ! -d /etc/corosync/volume ] || mount --bind /etc/corosync/volume /etc/corosync/qnetd/nssdb; } && exec \"$@\"; exit 9";
 
 /// CA certificate of the server.
 pub(crate) const AUTHORITY: &str = "/etc/corosync/qnetd/nssdb/qnetd-cacert.crt";

@@ -1,6 +1,7 @@
 //! Tests `-Q` on simulated hosts, with fake `ssh` and `scp` programs.
 
-use crate::host::{Host, INSIDE, OURS, Programs, SCRIPTS, Scratch, create_dirs, install_command};
+use crate::host::{Host, OURS, Programs, SCRIPTS, Scratch, create_dirs, install_command};
+use bed::namespaces::ENTER;
 use qdevice_pki::certs::{Access, Database};
 use std::fs;
 use std::os::unix::fs::symlink;
@@ -12,13 +13,14 @@ struct Fleet {
     root: Scratch,
 }
 
-/// `$INSIDE` is replaced.
+/// `$ENTER` is replaced.
 const SSH: &str = "#!/bin/sh
 dir=$(dirname \"$0\")
 host=${1#root@}
 echo \"$host: $2\" >> \"$dir/log\"
 [ -d \"$dir/hosts/$host\" ] || exit 255
-exec unshare -m sh -c '$INSIDE' \"$dir/hosts/$host\" sh -c \"$2\"
+files=$dir/hosts/$host
+exec '$ENTER' '' \"$files\" /etc/corosync \"$files/lib\" /var/lib \"$files/run\" /run -- sh -c \"$2\"
 ";
 
 const SCP: &str = "#!/bin/sh
@@ -47,7 +49,7 @@ impl Fleet {
         for host in ["server", "n1", "n2", "n3"] {
             create_dirs(&fleet.path(host));
         }
-        let ssh = SSH.replace("$INSIDE", INSIDE);
+        let ssh = SSH.replace("$ENTER", ENTER);
         for (name, text) in [("ssh", &*ssh), ("scp", SCP)] {
             bed::script::install(&fleet.root.join(name), 0o755, text);
         }

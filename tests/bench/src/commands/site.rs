@@ -58,11 +58,9 @@ impl Site {
             (host, "qnetd", "qnetd/hooks.d"),
             (node, "qdevice", "qdevice-hooks.d"),
         ] {
-            host.write("/etc/corosync/systemctl", SYSTEMCTL)?;
-            let install = format!(
-                "mkdir -p /run/systemd/system && install -D systemctl /run/bin/systemctl && \
-                 systemctl enable corosync-{daemon} && install -D /bin/true {hooks}/true"
-            );
+            host.install_systemctl()?;
+            let install =
+                format!("systemctl enable corosync-{daemon} && install -D /bin/true {hooks}/true");
             shell(&cluster, host, &install)?;
         }
         shell(&cluster, node, "hostname n1")?;
@@ -164,6 +162,3 @@ fn cpu_time(process: u32) -> Option<f64> {
     }
     Some(seconds)
 }
-
-/// The stand-in with which the scenarios let the tools start and stop services.
-const SYSTEMCTL: &str = include_str!("../../../cluster/src/scenario/steps/systemctl");

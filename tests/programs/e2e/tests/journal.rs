@@ -3,6 +3,7 @@
 
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
+use bed::namespaces::ENTER;
 use e2e::stage::{Programs, Signal, TOGETHER, Testbed};
 use libqdevice::base::NodeId;
 use libqdevice::wire::{Deframer, Init, Message, PreInit};
@@ -174,7 +175,7 @@ fn refused(testbed: &Testbed) {
 /// Creates a testbed whose daemons write to this journal.
 fn testbed(journal: &Journal) -> Testbed {
     let inside = |words: &[&str]| {
-        let wrapped = ["unshare", "--mount", "sh", "-c", INSIDE]
+        let wrapped = [ENTER, "", "empty", "/run", "--", "sh", "-c", INSIDE]
             .into_iter()
             .map(PathBuf::from);
         let words = words.iter().map(PathBuf::from);
@@ -278,5 +279,4 @@ const CLUSTER: &str = "loopback";
 const TIME_LIMIT: Duration = Duration::from_secs(30);
 
 /// Shell script that uses `$0` as the directory of journald's socket and runs the program in `$@`.
-const INSIDE: &str = "mount -t tmpfs tmpfs /run && mkdir /run/systemd && \
-                      ln -s \"$0\" /run/systemd/journal && exec \"$@\"";
+const INSIDE: &str = "mkdir /run/systemd && ln -s \"$0\" /run/systemd/journal && exec \"$@\"";

@@ -10,22 +10,19 @@ if [ -n "$(ls -A "$folder")" ]; then
     echo "make.sh: $folder already contains files, which this script might overwrite. Fix: use a new directory" >&2
     exit 1
 fi
-# The rest mounts over system directories, so it runs only as the first process of the new namespaces. The daemons end with that process.
+# The rest writes to system directories, so it runs only as the first process of a private host. The
+# daemons end with that process.
 if [ "$$:${3-}" != 1:inside ]; then
-    exec env -i PATH="$PATH" unshare --mount --net --pid --fork --kill-child --mount-proc "$0" "$programs" "$folder" inside
+    work=$(mktemp -d)
+    trap 'rm -rf "$work"' EXIT
+    mkdir -p "$work/etc/qnetd" "$work/etc/qdevice/net" "$work/lib/corosync" "$work/lib/corosync-qnetd" "$work/run/corosync-qnetd" "$work/node"
+    env -i PATH="$PATH" "$(dirname "$0")/../../../bed/enter" '--net --pid --fork --kill-child --mount-proc' \
+        "$work/etc" /etc/corosync "$work/lib" /var/lib "$work/run" /run -- "$0" "$programs" "$folder" inside "$work"
+    exit
 fi
 
 ip link set lo up
-work=$(mktemp -d)
-trap 'rm -rf "$work"' EXIT
-mkdir -p "$work/etc/qnetd" "$work/etc/qdevice/net" "$work/lib/corosync" "$work/lib/corosync-qnetd" "$work/run/corosync-qnetd" "$work/node"
-mount --bind "$work/etc" /etc/corosync
-mount --bind "$work/lib" /var/lib
-mount --bind "$work/run" /run
-# The machine's options files could lead the programs to its real certificate database.
-for directory in /etc/default /etc/sysconfig /etc/pve; do
-    [ ! -d $directory ] || mount -t tmpfs -o mode=755 tmpfs $directory
-done
+work=$4
 server=/etc/corosync/qnetd/nssdb
 node=/etc/corosync/qdevice/net/nssdb
 on_server() { "$programs/corosync-qnetd-certutil" "$@"; }

@@ -4,7 +4,7 @@
 use crate::Names;
 use anyhow::{Context, Result, bail, ensure};
 use bed::bus::Bus;
-use bed::namespaces::empty;
+use bed::namespaces::{empty, isolate};
 use bed::{script, skip};
 use e2e::stage::{Programs, TOGETHER, Testbed};
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
@@ -28,15 +28,7 @@ pub(crate) fn names(program: &Path) -> Result<Names> {
     if skip::without_namespaces() || skip::without(&["dbus-daemon", "busctl", "ip"]) {
         return Ok(Names::new());
     }
-    // When unshare dies, the kernel kills everything inside.
-    let output = Command::new("unshare")
-        .args(["--net", "--mount", "--pid"])
-        .args(["--fork", "--kill-child", "--mount-proc"])
-        .arg(program)
-        .arg("running")
-        .env("TMPDIR", "/run")
-        .env_remove("DBUS_SYSTEM_BUS_ADDRESS")
-        .output()?;
+    let output = isolate(&["--net"], program).arg("running").output()?;
     let error = String::from_utf8_lossy(&output.stderr);
     ensure!(output.status.success(), "{error}");
     Ok(String::from_utf8(output.stdout)?

@@ -70,19 +70,8 @@ pub(in crate::scenario) fn run_tool(
     host: &Host,
     command: &str,
 ) -> Result<String> {
-    install_systemctl(cluster, host)?;
+    host.install_systemctl()?;
     shell(cluster, host, command)
-}
-
-fn install_systemctl(cluster: &Cluster, host: &Host) -> Result<()> {
-    let stored = "/var/lib/corosync/systemctl";
-    if !host.outside(stored)?.exists() {
-        host.write(stored, include_str!("systemctl"))?;
-        let install =
-            format!("mkdir -p /run/systemd/system && install -D {stored} /run/bin/systemctl");
-        shell(cluster, host, &install)?;
-    }
-    Ok(())
 }
 
 /// Like [`run_tool`], for `token`. If it must create a CA, its random search for RSA keys competes
@@ -95,7 +84,7 @@ pub(in crate::scenario) fn run_token(
     if host.outside(SERVER_DB)?.exists() {
         return run_tool(cluster, host, command);
     }
-    install_systemctl(cluster, host)?;
+    host.install_systemctl()?;
     let finished = host.run_script(&script(cluster, command), Duration::from_secs(300))?;
     finished.success(&format!("host {}: {command}", host.name()))
 }

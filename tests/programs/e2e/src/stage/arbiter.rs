@@ -119,5 +119,5 @@ pub fn upstream_arbiter() -> Option<PathBuf> {
     ["/usr/bin/corosync-qnetd", "/usr/sbin/corosync-qnetd"]
         .map(PathBuf::from)
         .into_iter()
-        .find(|path| path.is_file() && !bed::host::is_ours(path))
+        .find(|path| path.is_file() && !bed::machine::is_ours(path))
 }

@@ -275,7 +275,7 @@ fn program(words: &[PathBuf]) -> Result<Command> {
     let (program, arguments) = words.split_first().context("no program is set")?;
     let mut command = Command::new(program);
     command.args(arguments);
-    bed::host::hide_bus(&mut command);
+    bed::machine::hide_bus(&mut command);
     Ok(command)
 }
 
