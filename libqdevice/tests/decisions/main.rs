@@ -11,18 +11,18 @@
     reason = "a test fails by panicking"
 )]
 
-use libqdevice::base::{
-    Algorithm, Heuristics, KeepActivePartition, Millis, NodeId, NodeList, Quorate, RingId,
-    TieBreaker, Time, Vote,
-};
+mod table;
+
+use libqdevice::base::{Algorithm, KeepActivePartition, Millis, NodeId, RingId, Time, Vote};
 use libqdevice::server::{Action, Event, Notice, PeerId, Server, ServerConfig};
 use libqdevice::vote::Finding;
 use libqdevice::wire::{
-    Echo, HeuristicsReport, Init, LeaseUpdate, Message, NodeListKind, NodeListReport, Options,
-    Plain, PreInit, algorithm_number,
+    Echo, HeuristicsReport, Init, LeaseUpdate, Message, NodeListReport, Options, Plain, PreInit,
+    algorithm_number,
 };
 use std::collections::BTreeMap;
 use std::path::Path;
+use table::{Cluster, Line, Request, Step, VOTES};
 
 #[test]
 fn decision_tables() {
@@ -47,46 +47,34 @@ fn run_table(path: &Path, wrong: &mut Vec<String>) -> usize {
         .into_iter()
         .find(|one| one.word() == key)
         .unwrap();
-    let mut table = Table::new(algorithm);
-    let mut cases = 0;
-    for (number, line) in (1..).zip(std::fs::read_to_string(path).unwrap().lines()) {
-        let line = line.split('#').next().unwrap().trim();
-        if line.is_empty() {
-            continue;
-        }
-        if line.starts_with("case ") {
-            table = Table::new(algorithm);
-            cases += 1;
-            continue;
-        }
-        let (step, expected) = line
-            .split_once("->")
-            .map_or((line, None), |(step, expected)| (step, Some(expected)));
-        let happened = table.step(step.trim());
-        if let Some(expected) = expected {
-            let expected = expected.trim();
+    let text = std::fs::read_to_string(path).unwrap();
+    let cases = table::parse(&text);
+    for case in &cases {
+        let mut table = Table::new(algorithm, case.cluster.clone());
+        for (number, Line { step, results }) in (1..).zip(&case.lines) {
+            let happened = table.step(step);
+            let Some(expected) = *results else {
+                continue;
+            };
             // The reason of a decision is compared only if the table gives one.
             let happened = match happened.split_once("; by ") {
                 Some((rest, _)) if !expected.contains("; by ") => rest,
                 Some(_) | None => &happened,
             };
             if happened != expected {
-                wrong.push(format!(
-                    "{name}.txt line {number}: {line}\n  but: {happened}"
-                ));
+                let place = format!("{name}.txt, case {}, step {number}", case.heading);
+                wrong.push(format!("{place}: {expected}\n  but: {happened}"));
             }
         }
     }
-    cases
+    cases.len()
 }
 
 /// State of one case: a server and the nodes of one cluster, by node id.
 struct Table {
     server: Server,
     algorithm: Algorithm,
-    tie_breaker: TieBreaker,
-    keep: bool,
-    configured: Vec<u32>,
+    cluster: Cluster,
     nodes: BTreeMap<u32, Node>,
     connections: u64,
     now: u64,
@@ -101,13 +89,11 @@ struct Node {
 }
 
 impl Table {
-    fn new(algorithm: Algorithm) -> Self {
+    fn new(algorithm: Algorithm, cluster: Cluster) -> Self {
         Self {
             server: Server::new(ServerConfig::default()),
             algorithm,
-            tie_breaker: TieBreaker::Lowest,
-            keep: false,
-            configured: Vec::new(),
+            cluster,
             nodes: BTreeMap::new(),
             connections: 0,
             now: 0,
@@ -115,22 +101,33 @@ impl Table {
     }
 
     /// Performs one step of a table. Returns its effects in the format of the tables.
-    fn step(&mut self, step: &str) -> String {
-        let words: Vec<&str> = step.split_whitespace().collect();
-        match words[..] {
-            ["cluster", ref options @ ..] => self.set_up(options),
-            ["together", ring] => self.together(ring),
-            ["join", ref ids @ ..] => {
-                for id in ids {
-                    self.join(number(id));
+    fn step(&mut self, step: &Step) -> String {
+        match step {
+            Step::Together(ring) => self.together(*ring),
+            Step::Join(ids) => {
+                for &id in ids {
+                    self.join(id);
                 }
             }
-            ["keep", id, flag] => {
-                let keep = if flag == "on" {
-                    KeepActivePartition::Enabled
-                } else {
-                    KeepActivePartition::Disabled
-                };
+            Step::Node(id, request) => return self.request(*id, request),
+            Step::Crash => {
+                self.nodes.clear();
+                self.server = Server::new(ServerConfig::default());
+                self.server.restore(Time::from_millis(self.now), None);
+            }
+            Step::Wait(millis) => return self.wait(*millis),
+            Step::Granted => {
+                let grants = self.server.grants(&"cluster".into());
+                let ids: Vec<_> = grants.iter().map(|(id, _)| id.to_string()).collect();
+                return or_nothing(ids.join(" "));
+            }
+        }
+        String::new()
+    }
+
+    fn request(&mut self, id: u32, request: &Request) -> String {
+        match *request {
+            Request::Keep(keep) => {
                 self.send(id, |seq| {
                     Message::SetOption(Options {
                         seq,
@@ -138,37 +135,26 @@ impl Table {
                         ..Options::default()
                     })
                 });
+                String::new()
             }
-            ["config", id, ref ids @ ..] => {
-                let ids = if ids.is_empty() {
-                    self.configured.clone()
-                } else {
-                    numbers(ids)
-                };
-                return self.list(id, NodeListKind::InitialConfig, None, ids, &[]);
+            Request::List(ref report) => {
+                if let Some(ring) = report.ring {
+                    self.nodes.get_mut(&id).unwrap().ring = ring;
+                }
+                let report = report.clone();
+                self.send(id, |seq| {
+                    Message::NodeList(NodeListReport { seq, ..report })
+                })
             }
-            ["reconfig", id, ref ids @ ..] => {
-                return self.list(id, NodeListKind::ChangedConfig, None, numbers(ids), &[]);
+            Request::Heuristics(heuristics) => self.send(id, |seq| {
+                Message::HeuristicsChange(HeuristicsReport { seq, heuristics })
+            }),
+            Request::Ask => self.send(id, |seq| Message::AskForVote(Plain { seq })),
+            Request::Confirm(ago) => {
+                let seq = Some(self.nodes[&id].sent - ago);
+                self.send(id, |_| Message::VoteInfoReply(Plain { seq }))
             }
-            ["quorum", id, ref rest @ ..] => {
-                let (ids, words) = split_after_numbers(rest);
-                return self.list(id, NodeListKind::Quorum, None, ids, words);
-            }
-            ["report", id, "ring", ring, "sees", ref rest @ ..] => {
-                let (ids, words) = split_after_numbers(rest);
-                let kind = NodeListKind::Membership;
-                return self.list(id, kind, Some(ring_of(ring)), ids, words);
-            }
-            ["heuristics", id, result] => {
-                let heuristics = heuristics_of(&[result]);
-                return self.send(id, |seq| {
-                    Message::HeuristicsChange(HeuristicsReport { seq, heuristics })
-                });
-            }
-            ["ask", id] => return self.send(id, |seq| Message::AskForVote(Plain { seq })),
-            ["confirm", id] => return self.confirm(id, 0),
-            ["confirm", id, "old"] => return self.confirm(id, 1),
-            ["leave", id] => {
+            Request::Leave => {
                 self.send(id, |seq| {
                     Message::SetOption(Options {
                         seq,
@@ -176,55 +162,23 @@ impl Table {
                         ..Options::default()
                     })
                 });
-                return self.hang_up(id);
+                self.hang_up(id)
             }
-            ["hang-up", id] => return self.hang_up(id),
-            ["crash"] => {
-                self.nodes.clear();
-                self.server = Server::new(ServerConfig::default());
-                self.server.restore(Time::from_millis(self.now), None);
-            }
-            ["wait", millis] => return self.wait(millis.parse().unwrap()),
-            ["granted"] => {
-                let grants = self.server.grants(&"cluster".into());
-                let ids: Vec<_> = grants.iter().map(|(id, _)| id.to_string()).collect();
-                return or_nothing(ids.join(" "));
-            }
-            _ => panic!("cannot read: {step}"),
-        }
-        String::new()
-    }
-
-    /// Configures the cluster from the words of a line such as `cluster 1 2 3 4 tie highest keep`.
-    fn set_up(&mut self, options: &[&str]) {
-        let mut words = options.iter();
-        while let Some(&word) = words.next() {
-            match word {
-                "keep" => self.keep = true,
-                "tie" => {
-                    self.tie_breaker = match *words.next().unwrap() {
-                        "lowest" => TieBreaker::Lowest,
-                        "highest" => TieBreaker::Highest,
-                        id => TieBreaker::Node(NodeId(number(id))),
-                    };
-                }
-                id => self.configured.push(number(id)),
-            }
+            Request::HangUp => self.hang_up(id),
         }
     }
 
     /// Puts all nodes into one ring and lets them confirm their votes.
-    fn together(&mut self, ring: &str) {
-        let all: Vec<String> = self.configured.iter().map(ToString::to_string).collect();
-        for id in &all {
-            self.join(number(id));
-            self.step(&format!("config {id}"));
+    fn together(&mut self, ring: RingId) {
+        let cluster = self.cluster.clone();
+        for &id in &cluster.nodes {
+            self.join(id);
+            self.request(id, &cluster.config());
         }
-        for id in &all {
-            self.step(&format!("report {id} ring {ring} sees {}", all.join(" ")));
-        }
-        for id in &all {
-            self.step(&format!("confirm {id}"));
+        for request in [cluster.whole_ring(ring), Request::Confirm(0)] {
+            for &id in &cluster.nodes {
+                self.request(id, &request);
+            }
         }
     }
 
@@ -244,18 +198,18 @@ impl Table {
             peer,
             address: String::new(),
         });
-        let id = id.to_string();
         let cluster = Some("cluster".into());
-        self.send(&id, |seq| {
+        self.send(id, |seq| {
             Message::PreInit(PreInit {
                 seq,
                 cluster,
                 ..PreInit::default()
             })
         });
-        let (tie_breaker, algorithm) = (Some(self.tie_breaker), algorithm_number(self.algorithm));
-        let node = Some(NodeId(number(&id)));
-        let admitted = self.send(&id, |seq| {
+        let tie_breaker = Some(self.cluster.tie_breaker);
+        let algorithm = algorithm_number(self.algorithm);
+        let node = Some(NodeId(id));
+        let admitted = self.send(id, |seq| {
             Message::Init(Init {
                 seq,
                 node,
@@ -267,64 +221,21 @@ impl Table {
             })
         });
         assert_eq!(admitted, "admitted");
-        if self.keep {
-            self.step(&format!("keep {id} on"));
+        if self.cluster.keep == KeepActivePartition::Enabled {
+            self.request(id, &Request::Keep(self.cluster.keep));
         }
     }
 
-    fn list(
-        &mut self,
-        id: &str,
-        kind: NodeListKind,
-        ring: Option<RingId>,
-        ids: Vec<u32>,
-        heuristics: &[&str],
-    ) -> String {
-        if let Some(ring) = ring {
-            self.nodes.get_mut(&number(id)).unwrap().ring = ring;
-        }
-        let (quorate, heuristics) = match (heuristics, kind) {
-            (["quorate", rest @ ..], _) => (Some(Quorate::Yes), rest),
-            (_, NodeListKind::Quorum) => (Some(Quorate::No), heuristics),
-            _ => (None, heuristics),
-        };
-        let (lease, heuristics) = match heuristics {
-            ["kept", rest @ ..] => (Some(LeaseUpdate::Kept), rest),
-            ["cannot-use", rest @ ..] => (Some(LeaseUpdate::CannotUse), rest),
-            _ => (None, heuristics),
-        };
-        let (nodes, heuristics) = (NodeList::of_ids(ids), heuristics_of(heuristics));
-        self.send(id, |seq| {
-            let kind = Some(kind);
-            Message::NodeList(NodeListReport {
-                seq,
-                kind,
-                ring,
-                quorate,
-                nodes,
-                heuristics,
-                lease,
-                ..NodeListReport::default()
-            })
-        })
-    }
-
-    /// Confirms the vote that was pushed `ago` votes before the last one.
-    fn confirm(&mut self, id: &str, ago: u32) -> String {
-        let seq = Some(self.nodes[&number(id)].sent - ago);
-        self.send(id, |_| Message::VoteInfoReply(Plain { seq }))
-    }
-
-    fn send(&mut self, id: &str, message: impl FnOnce(Option<u32>) -> Message) -> String {
-        let peer = self.nodes[&number(id)].peer;
+    fn send(&mut self, id: u32, message: impl FnOnce(Option<u32>) -> Message) -> String {
+        let peer = self.nodes[&id].peer;
         self.handle(Event::Received {
             peer,
             message: Ok(message(Some(100))),
         })
     }
 
-    fn hang_up(&mut self, id: &str) -> String {
-        let node = self.nodes.remove(&number(id)).unwrap();
+    fn hang_up(&mut self, id: u32) -> String {
+        let node = self.nodes.remove(&id).unwrap();
         self.handle(Event::Gone { peer: node.peer })
     }
 
@@ -449,44 +360,5 @@ fn kebab(name: &str) -> String {
 }
 
 fn word(vote: Vote) -> &'static str {
-    match vote {
-        Vote::Ack => "ack",
-        Vote::Nack => "nack",
-        Vote::AskLater => "ask-later",
-        Vote::WaitForReply => "wait",
-        Vote::NoChange => "no-change",
-    }
-}
-
-fn heuristics_of(words: &[&str]) -> Heuristics {
-    match words {
-        [] => Heuristics::Undefined,
-        ["pass"] => Heuristics::Pass,
-        ["fail"] => Heuristics::Fail,
-        other => panic!("{other:?}"),
-    }
-}
-
-fn ring_of(text: &str) -> RingId {
-    let (node, seq) = text.split_once('/').unwrap();
-    RingId::new(number(node), seq.parse().unwrap())
-}
-
-fn number_of(word: &str) -> Option<u32> {
-    word.parse().ok()
-}
-
-fn number(word: &str) -> u32 {
-    number_of(word).unwrap_or_else(|| panic!("no number: {word}"))
-}
-
-/// Returns the numbers at the start of a step's arguments, and the words after them.
-fn split_after_numbers<'a>(words: &'a [&'a str]) -> (Vec<u32>, &'a [&'a str]) {
-    let first_word = words.iter().position(|word| number_of(word).is_none());
-    let (ids, rest) = words.split_at(first_word.unwrap_or(words.len()));
-    (numbers(ids), rest)
-}
-
-fn numbers(words: &[&str]) -> Vec<u32> {
-    words.iter().map(|word| number(word)).collect()
+    VOTES.iter().find(|(_, one)| *one == vote).unwrap().0
 }

@@ -131,7 +131,7 @@ impl Script {
         self.report(peer, NodeListKind::Quorum, report);
     }
 
-    fn report(&mut self, peer: Peer, kind: NodeListKind, report: NodeListReport) {
+    pub(crate) fn report(&mut self, peer: Peer, kind: NodeListKind, report: NodeListReport) {
         let seq = Some(self.next_seq(peer));
         self.peer_state(peer).request = Request::List(kind);
         self.send(
