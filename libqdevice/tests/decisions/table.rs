@@ -63,7 +63,13 @@ pub(crate) enum Request {
 
 /// Returns the cases of a table. Panics if it is malformed.
 pub(crate) fn parse(table: &str) -> Vec<Case<'_>> {
-    table.split("\ncase ").skip(1).map(case).collect()
+    let mut parts = table.split("\ncase ");
+    let mut introduction = parts.next().into_iter().flat_map(str::lines);
+    assert!(
+        introduction.all(|line| without_comment(line).is_empty()),
+        "a table starts with a comment, which its first case follows"
+    );
+    parts.map(case).collect()
 }
 
 pub(crate) fn without_comment(line: &str) -> &str {

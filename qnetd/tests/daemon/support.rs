@@ -1,18 +1,12 @@
 pub(crate) use bed::daemon::Daemon;
 use bed::servers::{free_address, write_clean_state};
-use libqdevice::base::{Millis, NodeId, NodeList, RingId};
-use libqdevice::wire::{Deframer, Echo, Init, Message, NodeListKind, NodeListReport, PreInit};
+pub(crate) use bed::wire::Client;
 use qdevice_system::ipc_client;
-use std::io::{ErrorKind, Read, Write};
-use std::net::{SocketAddr, TcpStream};
+use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::process::{Command, Output, Stdio};
-use std::time::Duration;
 
 pub(crate) const PROGRAM: &str = env!("CARGO_BIN_EXE_corosync-qnetd");
-
-/// Timeout for each step of a test.
-const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// A directory and a loopback address used by one test only.
 pub(crate) struct TestEnv {
@@ -90,97 +84,4 @@ pub(crate) fn stderr(output: &Output) -> String {
 /// Whether a C program is installed. Skips the test if not.
 pub(crate) fn is_installed(program: &str) -> bool {
     !bed::skip::without(&[program])
-}
-
-/// A test client that can send any message.
-pub(crate) struct Client<S = TcpStream> {
-    pub(crate) stream: S,
-    deframer: Deframer,
-    unread: Vec<u8>,
-}
-
-impl Client {
-    pub(crate) fn connect(address: SocketAddr) -> Self {
-        let stream = TcpStream::connect(address).unwrap();
-        stream.set_read_timeout(Some(TIMEOUT)).unwrap();
-        Self::over(stream)
-    }
-}
-
-impl<S: Read + Write> Client<S> {
-    pub(crate) fn over(stream: S) -> Self {
-        Self {
-            stream,
-            deframer: Deframer::new(1 << 20),
-            unread: Vec::new(),
-        }
-    }
-
-    pub(crate) fn send(&mut self, message: &Message) {
-        self.stream
-            .write_all(&message.encode(1 << 20).unwrap())
-            .unwrap();
-    }
-
-    /// Returns the next message, or `None` if the server has closed the connection.
-    pub(crate) fn receive(&mut self) -> Option<Message> {
-        loop {
-            let mut unread = self.unread.as_slice();
-            let frame = self.deframer.next_frame(&mut unread);
-            let left = unread.len();
-            self.unread.drain(..self.unread.len() - left);
-            if let Some(frame) = frame {
-                return Some(frame.unwrap());
-            }
-            let mut chunk = [0; 4096];
-            match self.stream.read(&mut chunk) {
-                Ok(0) => return None,
-                Ok(len) => self.unread.extend_from_slice(&chunk[..len]),
-                Err(error) if error.kind() == ErrorKind::ConnectionReset => return None,
-                Err(error) if error.kind() == ErrorKind::Interrupted => {}
-                Err(error) => panic!("no message from the server: {error}"),
-            }
-        }
-    }
-
-    pub(crate) fn ask(&mut self, message: &Message) -> Option<Message> {
-        self.send(message);
-        self.receive()
-    }
-
-    /// Whether the server replies, even with an error.
-    pub(crate) fn is_served(&mut self) -> bool {
-        self.ask(&Message::EchoRequest(Echo::new(4711))).is_some()
-    }
-
-    /// Sends PREINIT and INIT, and expects to be admitted.
-    pub(crate) fn admitted(mut self, cluster: &str, node: u32, heartbeat: u32) -> Self {
-        self.ask(&Message::PreInit(PreInit::new(1, cluster)))
-            .unwrap();
-        let init = Init {
-            heartbeat: Some(Millis(heartbeat)),
-            ..Init::ffsplit(2, NodeId(node), RingId::new(1, 4))
-        };
-        match self.ask(&Message::Init(init)) {
-            Some(Message::InitReply(reply)) => assert_eq!(reply.error, Some(0)),
-            other => panic!("{other:?}"),
-        }
-        self
-    }
-
-    /// Reports a node list. Returns all messages up to the reply.
-    pub(crate) fn report(&mut self, kind: NodeListKind, nodes: &[u32]) -> Vec<Message> {
-        let ring = (kind == NodeListKind::Membership).then(|| RingId::new(1, 8));
-        let nodes = NodeList::of_ids(nodes.iter().copied());
-        let report = NodeListReport {
-            ring,
-            ..NodeListReport::new(3, kind, nodes)
-        };
-        self.send(&Message::NodeList(report));
-        let mut messages = Vec::new();
-        while !matches!(messages.last(), Some(Message::NodeListReply(_))) {
-            messages.push(self.receive().expect("a reply to the node list"));
-        }
-        messages
-    }
 }

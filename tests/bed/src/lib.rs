@@ -21,6 +21,7 @@
 //! servers         finds our programs, the C server and its release, and free addresses
 //! skip            the one way to skip a test
 //! tools           runs a tool beside its C version, or against a daemon that does not reply
+//! wire            client that can send anything to an arbiter
 //! ```
 
 pub mod bus;
@@ -42,3 +43,4 @@ pub mod script;
 pub mod servers;
 pub mod skip;
 pub mod tools;
+pub mod wire;

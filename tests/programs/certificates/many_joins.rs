@@ -3,12 +3,11 @@
 use crate::arbiter::{Arbiter, join, pause};
 use crate::host::{Host, OURS};
 use bed::servers::{ours, write_clean_state};
+use bed::wire::Client;
 use libqdevice::base::{NodeId, NodeList, RingId, Vote};
-use libqdevice::wire::{
-    Deframer, Init, JoinMessage, Message, NodeListKind, NodeListReport, Plain, PreInit,
-};
+use libqdevice::wire::{Init, JoinMessage, Message, NodeListKind, NodeListReport, Plain, PreInit};
 use qdevice_system::clock;
-use std::io::{Read as _, Write as _};
+use std::io::Write as _;
 use std::net::{SocketAddr, TcpStream};
 use std::thread::{self, ScopedJoinHandle};
 use std::time::Duration;
@@ -32,14 +31,14 @@ fn concurrent_nodes_cannot_exceed_uses() {
 }
 
 /// A node of a cluster without TLS that votes.
-struct Voter(TcpStream);
+struct Voter(Client);
 
 impl Voter {
     fn connect(address: SocketAddr, node: u32) -> Self {
         let stream = TcpStream::connect(address).unwrap();
         let timeout = Duration::from_secs(60);
         stream.set_read_timeout(Some(timeout)).unwrap();
-        let mut voter = Self(stream);
+        let mut voter = Self(Client::over(stream));
         voter.send(&Message::PreInit(PreInit::new(1, "voting")));
         let init = Init::ffsplit(2, NodeId(node), RingId::new(1, 1));
         voter.send(&Message::Init(init));
@@ -50,22 +49,12 @@ impl Voter {
     }
 
     fn send(&mut self, message: &Message) {
-        self.0.write_all(&message.encode(4096).unwrap()).unwrap();
-    }
-
-    fn receive(&mut self) -> Message {
-        let mut frame = vec![0; 6];
-        self.0.read_exact(&mut frame).unwrap();
-        let length = u32::from_be_bytes(frame[2..].try_into().unwrap());
-        frame.resize(6 + usize::try_from(length).unwrap(), 0);
-        self.0.read_exact(&mut frame[6..]).unwrap();
-        let message = Deframer::new(4096).next_frame(&mut &frame[..]);
-        message.unwrap().unwrap()
+        self.0.send(message);
     }
 
     fn wait_for_vote(&mut self, ring: RingId) {
         loop {
-            let message = self.receive();
+            let message = self.0.receive().unwrap();
             assert!(!matches!(message, Message::ServerError(_)), "{message:?}");
             let voted = if let Message::VoteInfo(info) = message {
                 self.send(&Message::VoteInfoReply(Plain { seq: info.seq }));

@@ -4,12 +4,11 @@
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use bed::namespaces::ENTER;
+use bed::wire::Client;
 use e2e::stage::{Programs, Signal, TOGETHER, Testbed};
 use libqdevice::base::NodeId;
-use libqdevice::wire::{Deframer, Init, Message, PreInit};
+use libqdevice::wire::{Init, Message, PreInit};
 use std::collections::BTreeMap;
-use std::io::{Read, Write};
-use std::net::TcpStream;
 use std::os::unix::net::UnixDatagram;
 use std::path::PathBuf;
 use std::sync::mpsc::{Receiver, channel};
@@ -151,23 +150,12 @@ fn boot(testbed: &mut Testbed) {
 
 /// Connects a second client as node 1. The server rejects it.
 fn refused(testbed: &Testbed) {
-    let mut stream = TcpStream::connect(testbed.address()).unwrap();
-    stream.set_read_timeout(Some(TIME_LIMIT)).unwrap();
-    let preinit = PreInit::new(1, CLUSTER);
-    let init = Init::ffsplit(2, NodeId(1), TOGETHER);
-    for message in [Message::PreInit(preinit), Message::Init(init)] {
-        stream.write_all(&message.encode(4096).unwrap()).unwrap();
-    }
-    let mut deframer = Deframer::new(4096);
-    let mut chunk = [0; 4096];
+    let mut client = Client::connect(testbed.address());
+    client.send(&Message::PreInit(PreInit::new(1, CLUSTER)));
+    client.send(&Message::Init(Init::ffsplit(2, NodeId(1), TOGETHER)));
     loop {
-        let length = stream.read(&mut chunk).unwrap();
-        let mut unread = &chunk[..length];
-        while let Some(frame) = deframer.next_frame(&mut unread) {
-            if let Message::InitReply(reply) = frame.unwrap() {
-                assert_eq!(reply.error, Some(17));
-                return;
-            }
+        if let Message::InitReply(reply) = client.receive().unwrap() {
+            return assert_eq!(reply.error, Some(17));
         }
     }
 }

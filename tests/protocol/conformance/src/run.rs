@@ -1,8 +1,9 @@
 //! Runs a script against a server.
 
 use crate::clock;
-use crate::connection::{Arrival, Connection};
+use crate::connection::Connection;
 use crate::script::{Action, Peer, Script, Step, TIMEOUT, bytes_of, echo, echo_reply};
+use bed::wire::Arrival;
 use libqdevice::wire::{Deframer, Message, ServerError};
 use std::collections::BTreeMap;
 use std::fmt::{self, Write as _};

@@ -39,7 +39,7 @@ impl Dialect {
 pub struct Peer(pub char);
 
 /// Maximum length of a message in bytes.
-pub(crate) const LIMIT: usize = 70_000;
+const LIMIT: usize = 70_000;
 
 /// Action on a connection.
 #[derive(Debug, Clone, PartialEq, Eq)]

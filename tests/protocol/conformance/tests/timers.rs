@@ -2,10 +2,9 @@
 
 use bed::daemon::Server;
 use bed::servers::{self, CServer};
+use bed::wire;
 use libqdevice::base::{Algorithm, Millis, NodeId, NodeList, RingId, Vote};
-use libqdevice::wire::{Deframer, Init, Message, NodeListReport, Plain, PreInit, algorithm_number};
-use std::io::{Read as _, Write as _};
-use std::net::TcpStream;
+use libqdevice::wire::{Init, Message, NodeListReport, Plain, PreInit, algorithm_number};
 use std::time::{Duration, Instant};
 
 /// Allowed difference between the times measured with both servers.
@@ -18,24 +17,12 @@ const ROUNDS: u32 = 3;
 const MORE_ROUNDS: u32 = 9;
 const HEARTBEAT: Millis = Millis(1000);
 
-struct Client {
-    stream: TcpStream,
-    deframer: Deframer,
-    pending: Vec<u8>,
-}
+struct Client(wire::Client);
 
 impl Client {
     /// Connects a node of an lms cluster and completes INIT.
     fn admitted(server: &Server, cluster: &str, node: u32) -> Self {
-        let stream = TcpStream::connect(server.address()).expect("the server accepts");
-        stream
-            .set_read_timeout(Some(Duration::from_secs(10)))
-            .expect("a timeout can be set");
-        let mut client = Self {
-            stream,
-            deframer: Deframer::new(1 << 16),
-            pending: Vec::new(),
-        };
+        let mut client = Self(wire::Client::connect(server.address()));
         client.send(&Message::PreInit(PreInit::new(1, cluster)));
         client.send(&Message::Init(Init {
             algorithm: Some(algorithm_number(Algorithm::Lms)),
@@ -50,8 +37,7 @@ impl Client {
     }
 
     fn send(&mut self, message: &Message) {
-        let bytes = message.encode(1 << 16).expect("a short message");
-        self.stream.write_all(&bytes).expect("the server reads");
+        self.0.send(message);
     }
 
     fn reports(&mut self, ring: RingId, nodes: &[u32]) {
@@ -66,28 +52,13 @@ impl Client {
     /// `None` if the server closed the connection first.
     fn until(&mut self, wanted: impl Fn(&Message) -> bool) -> Option<Message> {
         loop {
-            let mut rest = &self.pending[..];
-            let frame = self.deframer.next_frame(&mut rest);
-            self.pending = rest.to_vec();
-            if let Some(frame) = frame {
-                let message = frame.expect("servers send messages");
-                if let Message::VoteInfo(vote) = &message {
-                    self.send(&Message::VoteInfoReply(Plain { seq: vote.seq }));
-                }
-                if wanted(&message) {
-                    return Some(message);
-                }
-                continue;
+            let message = self.0.receive()?;
+            if let Message::VoteInfo(vote) = &message {
+                self.send(&Message::VoteInfoReply(Plain { seq: vote.seq }));
             }
-            let mut buffer = [0; 4096];
-            let len = self
-                .stream
-                .read(&mut buffer)
-                .expect("the server sends or closes in time");
-            if len == 0 {
-                return None;
+            if wanted(&message) {
+                return Some(message);
             }
-            self.pending.extend_from_slice(&buffer[..len]);
         }
     }
 

@@ -1,11 +1,12 @@
 use super::daemon::TIMEOUT;
 use crate::trace::Frame;
 use crate::trace::numbers::{msg, opt};
+use bed::wire::{Arrival, Client, HEADER};
 use rustix::net::sockopt;
 use std::collections::VecDeque;
 use std::fmt;
-use std::io::{ErrorKind, Read, Write};
-use std::net::{Shutdown, SocketAddr, TcpStream};
+use std::io::Write as _;
+use std::net::{Shutdown, SocketAddr};
 use std::time::Duration;
 
 /// Event on a connection to a server.
@@ -58,11 +59,9 @@ impl fmt::Display for Event {
 /// Connection to a server.
 #[derive(Debug)]
 pub(super) struct Connection {
-    stream: TcpStream,
+    client: Client,
     /// Local port. The server's status output identifies the connection by it.
     pub(super) port: u16,
-    /// Received bytes that are not decoded yet.
-    buffer: Vec<u8>,
     /// Whether the connection is closed.
     pub(super) ended: bool,
     /// Sequence numbers of unconfirmed votes, oldest first.
@@ -75,14 +74,10 @@ pub(super) struct Timeout;
 
 impl Connection {
     pub(super) fn connect(address: SocketAddr) -> std::io::Result<Self> {
-        let stream = TcpStream::connect(address)?;
-        stream.set_nodelay(true)?;
-        stream.set_read_timeout(Some(TIMEOUT))?;
-        stream.set_write_timeout(Some(TIMEOUT))?;
+        let client = Client::open(address, TIMEOUT)?;
         Ok(Self {
-            port: stream.local_addr()?.port(),
-            stream,
-            buffer: Vec::new(),
+            port: client.stream.local_addr()?.port(),
+            client,
             ended: false,
             unconfirmed: VecDeque::new(),
         })
@@ -90,7 +85,7 @@ impl Connection {
 
     /// Sends bytes. Ignores errors: the next read reports a closed connection.
     pub(super) fn write(&mut self, bytes: &[u8]) {
-        let _ = self.stream.write_all(bytes);
+        let _ = self.client.stream.write_all(bytes);
     }
 
     /// Sends the echo request that ends a step.
@@ -102,12 +97,12 @@ impl Connection {
 
     /// Closes the sending side.
     pub(super) fn finish(&mut self) {
-        let _ = self.stream.shutdown(Shutdown::Write);
+        let _ = self.client.stream.shutdown(Shutdown::Write);
     }
 
     /// Resets the connection.
     pub(super) fn reset(&mut self) {
-        let _ = sockopt::set_socket_linger(&self.stream, Some(Duration::ZERO));
+        let _ = sockopt::set_socket_linger(&self.client.stream, Some(Duration::ZERO));
         self.ended = true;
     }
 
@@ -115,48 +110,30 @@ impl Connection {
     pub(super) fn read_until(&mut self, token: u32) -> Result<Vec<Event>, Timeout> {
         let mut events = Vec::new();
         loop {
-            while let Some(one) = self.next_message(token) {
-                let last = matches!(one, Event::EchoReply(_));
-                events.push(one);
-                if last {
+            // A connection that has ended only has the messages that were read before.
+            let timeout = if self.ended { Duration::ZERO } else { TIMEOUT };
+            match self.client.arrival_within(timeout) {
+                Ok(Arrival::Frame(bytes)) => events.push(self.decode(&bytes, token)),
+                Ok(Arrival::Nothing) if !self.ended => return Err(Timeout),
+                // An error means that the server reset the connection, or has sent garbage.
+                Ok(Arrival::Nothing | Arrival::End) | Err(_) => {
+                    self.ended = true;
+                    events.push(Event::Disconnected);
                     return Ok(events);
                 }
             }
-            if self.ended {
-                events.push(Event::Disconnected);
+            if matches!(events.last(), Some(Event::EchoReply(_))) {
                 return Ok(events);
             }
-            if !events.is_empty() {
-                // The C server uses Nagle's algorithm: it delays a small message until the last one
-                // is acknowledged. The kernel resets quickack, so it is set after every message.
-                let _ = sockopt::set_tcp_quickack(&self.stream, true);
-            }
-            self.fill()?;
+            // The C server uses Nagle's algorithm: it delays a small message until the last one is
+            // acknowledged. The kernel resets quickack, so it is set after every message.
+            let _ = sockopt::set_tcp_quickack(&self.client.stream, true);
         }
     }
 
-    fn fill(&mut self) -> Result<(), Timeout> {
-        let mut chunk = [0; 4096];
-        match self.stream.read(&mut chunk) {
-            Ok(0) => self.ended = true,
-            Ok(len) => self.buffer.extend(&chunk[..len]),
-            Err(error) if error.kind() == ErrorKind::Interrupted => {}
-            Err(error) if [ErrorKind::WouldBlock, ErrorKind::TimedOut].contains(&error.kind()) => {
-                return Err(Timeout);
-            }
-            // Other errors mean that the server reset the connection.
-            Err(_) => self.ended = true,
-        }
-        Ok(())
-    }
-
-    /// Removes the first complete message from the buffer.
-    fn next_message(&mut self, token: u32) -> Option<Event> {
-        let (head, rest) = self.buffer.split_at_checked(6)?;
-        let kind = u16::from_be_bytes([head[0], head[1]]);
-        let len = u32::from_be_bytes([head[2], head[3], head[4], head[5]]) as usize;
-        let body = rest.get(..len)?.to_vec();
-        self.buffer.drain(..6 + len);
+    fn decode(&mut self, bytes: &[u8], token: u32) -> Event {
+        let kind = u16::from_be_bytes([bytes[0], bytes[1]]);
+        let body = bytes[HEADER..].to_vec();
         if kind == msg::VOTE_INFO {
             self.unconfirmed
                 .extend(Frame::decode(kind, &body).number(opt::SEQ));
@@ -164,13 +141,13 @@ impl Connection {
         let mut own = [0, 0, 0, 4, 0, 0, 0, 0];
         own[4..].copy_from_slice(&token.to_be_bytes());
         if kind == msg::ECHO_REPLY && body == own {
-            return Some(Event::EchoReply(0));
+            return Event::EchoReply(0);
         }
         match body.strip_prefix(&own) {
             Some([0, 6, 0, 2, high, low]) if kind == msg::SERVER_ERROR => {
-                Some(Event::EchoReply(u16::from_be_bytes([*high, *low])))
+                Event::EchoReply(u16::from_be_bytes([*high, *low]))
             }
-            _ => Some(Event::Message { kind, body }),
+            _ => Event::Message { kind, body },
         }
     }
 }
