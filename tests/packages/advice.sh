@@ -132,4 +132,4 @@ reports_up() { # MACHINE LINE
 }
 
 server_root=$small_root node_root=$small_root
-small_root && run_trials verdict_reboots verdict_gateway verdict_key_file metrics_timer
+small_root && run_trials

@@ -85,4 +85,4 @@ guide_compose() {
 }
 
 # shellcheck disable=SC2119 # The nodes need no further packages.
-machines_have && run_trials guide_container guide_compose
+machines_have && run_trials

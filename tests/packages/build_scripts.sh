@@ -337,5 +337,4 @@ PLAY
     lan_down
 }
 
-small_root &&
-    run_trials beside_other_rust clone_and_playbook_with_dnf playbook_with_files playbook_failures playbook_upgrade guide_ansible guide_template
+small_root && run_trials

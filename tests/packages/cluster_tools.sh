@@ -197,5 +197,4 @@ commands_pcs() {
     lan_down
 }
 
-machines_have && c_packages &&
-    run_trials commands_pcs callers_pcs guide_pcs guide_sbd guide_sbd_45 guide_sbd_disk guide_sbd_disk_45 guide_pcs_new_node sbd_gets_node_with_pcs three_arbiters_pcs guide_crmsh three_arbiters_crmsh guide_proxmox
+machines_have && c_packages && run_trials

@@ -99,4 +99,4 @@ page_has() {
 }
 page_lacks() { lacks "$1" page_text; }
 
-run_trials cockpit_of_debian_12 cockpit_of_debian_13
+run_trials

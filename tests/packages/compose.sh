@@ -322,4 +322,4 @@ update_clone() { # RELEASE COMMAND...
     typed server 'docker compose down'
 }
 
-run_trials compose_docker compose_podman compose_compiled
+run_trials

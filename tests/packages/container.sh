@@ -195,4 +195,4 @@ life_removal() {
     soon "the cluster is quorate without a device" is_without_device
 }
 
-small_root && run_trials container_docker_12 container_docker_13 container_podman
+small_root && run_trials

@@ -116,4 +116,4 @@ crmsh_copies_key() {
     lan_down
 }
 
-run_trials crmsh_with_token crmsh_copies_key
+run_trials

@@ -221,6 +221,4 @@ upgrade() {
     down
 }
 
-small_root && machines_have && c_packages &&
-    run_trials package_files fresh_installation pcs_sets_up heuristics upgrade agent_moves_server fips_mode signed_repositories \
-        as_installed unusual_machines
+small_root && machines_have && c_packages && run_trials

@@ -355,5 +355,4 @@ guide_outdated_node() {
     done
 }
 
-machines_have && c_packages &&
-    run_trials three_machines over_ssh guide_tasks guide_lost_arbiter guide_outdated_node guide_upgrade guide_uninstall guide_prometheus
+machines_have && c_packages && run_trials

@@ -21,7 +21,7 @@ start() {
     done
     cd "$project" && mkdir -p target/harmless || exit
     tests=$(cargo test --quiet --locked --workspace --all-features --no-run --message-format=json \
-        --test daemon --test failover --test certificates --test long |
+        --test daemon --test failover --test certificates --test scripts |
         sed -n 's/.*"executable":"\([^"]*\/deps\/[^"]*\)".*/\1/p' | grep .) || exit
     exec unshare -m -n -i -p -f --kill-child "$project/tests/packages/harmless.sh" "$programs" copy "$tests"
 }
@@ -113,7 +113,7 @@ stand_ins() { # CARGO
             --print) echo /usr ;;
             -vV) echo "host: x86_64-unknown-linux-gnu" ;;
             test) printf "running 1 test\ntest one ... ok\ntest result: ok. 1 passed; 0 failed\n" ;;
-            nextest) case $* in *misspelt*) ;; *) echo "long-tests::long one" ;; esac ;;
+            nextest) case $* in *misspelt*) ;; *) echo "xtask::scripts one" ;; esac ;;
             vendor) mkdir vendor ;;
             --edition) until [ "$1" = -o ]; do shift; done; install /bin/true "$2" ;;
             tree) mkdir -p "$CARGO_HOME/registry/src/all/some-1.0" && echo "some v1.0|MIT" ;;
@@ -265,18 +265,18 @@ publication() {
 }
 
 long_tests() { # TEST_PROGRAM
-    local stage long=(/run/bin/deps/long --ignored)
+    local stage long=(/run/bin/deps/scripts)
     local -x CARGO_HOME=/run/cargo
     enter_clone "$project"
     # From there, it runs the stand-ins in /run/bin, with which some of its tests fail.
     install -D "$1" "${long[0]}"
-    for stage in source search; do
+    for stage in release::source search; do
         check "the long tests of the stage $stage" harmless says 'filtered out' "${long[@]}" $stage::
     done
     check "their list has only lines that nextest accepts" sh -c '"$0" --list >/run/list && ! grep -v "^[^ ]*: test$" /run/list' "${long[0]}"
     check "a long test passes" passes "${long[@]}" source::sim-worlds
     check "it fails if it hangs and is terminated" harmless interrupted TERM cargo "${long[@]}" source::sim-worlds
-    check "and keeps its log" ls target/test-logs/source.sim-worlds.*/output
+    check "and keeps its log" ls target/test-logs/release.source.sim-worlds.*/output
     stand_in /run/skipping/cargo 'echo "skip  something: a tool is missing"'
     local PATH=/run/skipping:$PATH
     check "one that skips is ignored" says '0 passed; 0 failed; 1 ignored' "${long[@]}" source::sim-worlds
@@ -344,8 +344,8 @@ if os.fork() == 0:
 PYTHON
 }
 live_machine() { # TESTS
-    local test names=(way_down:: arbiter_without_its_state reports_each_problem tool::) scenarios=(--scenario doctor --pairing ours-ours)
-    [ -z "$ALL_QUICK_TESTS" ] || names=() scenarios=(--pairing ours-ours --jobs 6)
+    local test names=(way_down:: arbiter_without_its_state reports_each_problem tool::) scenarios=(ours-ours::doctor)
+    [ -z "$ALL_QUICK_TESTS" ] || names=() scenarios=(::ours-ours:: --skip release:: --skip manual:: --test-threads 6)
     enter_clone "$project"
     check "the machine has hooks and sockets" becomes_live
     while read -r test; do
@@ -365,13 +365,13 @@ case $$:${2:-} in
 1:inside)
     [ -d /layers/etc ] || exit
     install -m 666 /dev/null /run/alarms
-    live_machine "$(grep -v /deps/long- <<<"$3")"
+    live_machine "$(grep -v /deps/scripts- <<<"$3")"
     stand_ins "$4"
     builds
     container
     release_scripts
     publication
-    long_tests "$(grep /deps/long- <<<"$3")"
+    long_tests "$(grep /deps/scripts- <<<"$3")"
     tasks
     exit $failed
     ;;

@@ -337,5 +337,4 @@ power_cut() {
     announces "a power cut that is over" '||'
 }
 
-run_trials exim_routine exim_failures exim_delivery postfix_routine postfix_failures postfix_delivery \
-    postfix_planned postfix_limit postfix_recipients exim_recipients small_mail_servers
+run_trials

@@ -172,4 +172,4 @@ two_releases() {
     rm -rf "$work"/{first,second,signed,x}
 }
 
-run_trials two_releases
+run_trials

@@ -105,4 +105,4 @@ revokes_node2() {
     step node2 "$tool join $token"
 }
 
-machines_have && run_trials guide_drill guide_daily_questions guide_debian_13
+machines_have && run_trials

@@ -1,11 +1,11 @@
 #!/bin/bash
-# quick.sh PROGRAMS: packs programs that are already built, and tries the packages on a booted
-# machine.
+# quick.sh [PROGRAMS]: packs programs that are already built, by default those in $BUILT, and tries
+# the packages on a booted machine.
 #
 # "cargo xtask test --all" runs it. Root, mmdebstrap and debhelper are needed. WORK keeps the
 # machine's files between runs.
 set -u
-programs=$(readlink -f "$1")
+programs=$(readlink -f "${1:-$BUILT}")
 . "$(dirname "$0")/lib/common.sh"
 . "$here/parts/installed.sh"
 . "$here/parts/unusual_machines.sh"
@@ -83,4 +83,4 @@ check "the packages are built" pack
 # The trials of later releases only want the packages.
 [ "${TRIALS:-}" = true ] || check "a machine is installed" small_root
 [ "$failed" = 0 ] || { summary; exit 1; }
-run_trials as_installed update_and_crash downgrades_only_what_is_installed unusual_machines commands_plain commands_proxmox callers_pvecm callers_pvecm_other_server callers_crmsh rebuilt_arbiter aborted_trial isolated_machine
+run_trials

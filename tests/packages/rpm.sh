@@ -125,5 +125,5 @@ compiled_spec() {
 if [ $# = 1 ]; then
     build "$1" && ls -l "$top"/RPMS/*/*.rpm
 else
-    machines_have rpm && collects "$files" && run_trials installed_rpm update_from_suse compiled_spec
+    machines_have rpm && collects "$files" && run_trials
 fi

@@ -33,4 +33,4 @@ system_crates() {
     [ "$failed" != 0 ] || rm -rf --one-file-system "$root"
 }
 
-run_trials system_crates
+run_trials

@@ -64,4 +64,4 @@ sbd_gets_node_with_crmsh() {
     has_three_nodes
 }
 
-run_trials sbd_gets_node_with_crmsh
+run_trials

@@ -260,10 +260,6 @@ fn cluster(root: &Path, words: &[String]) -> Outcome {
     testing::build_programs(root)?;
     let mut cluster = Command::new(beside_xtask("real-cluster")?);
     cluster.current_dir(root).args(words);
-    let runs_scenarios = words.first().is_some_and(|word| word == "run");
-    if runs_scenarios && !words.iter().any(|word| word.starts_with("--keep")) {
-        cluster.args(["--keep", testing::LOGS]);
-    }
     run::status_of(cluster, "real-cluster")
 }
 
@@ -297,7 +293,7 @@ mod tests {
             };
             assert_eq!(options.arguments().join(" "), line);
         }
-        for line in ["--help", "help", "run --jobs 6 --help"] {
+        for line in ["--help", "help", "run --repeat 6 --help"] {
             let words = line.split(' ').map(String::from).collect();
             let task = parse(&format!("cluster {line}")).unwrap();
             assert_eq!(task, Task::Cluster { words });

@@ -1,4 +1,4 @@
-//! `cargo xtask nightly`: prepares each stage of `tests/long`, and passes it to cargo-nextest.
+//! `cargo xtask nightly`: prepares each stage of the release check, and passes it to cargo-nextest.
 
 use crate::run::{Outcome, fail_if_any, status_of, step};
 use crate::{setup, shipped, testing};
@@ -6,7 +6,7 @@ use clap::Args;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-/// Stages of the release check. The name of a long test starts with its stage.
+/// Stages of the release check. The names of their tests start with `release::STAGE`.
 const CHECK: [&str; 7] = [
     "source",
     "cluster",
@@ -17,8 +17,8 @@ const CHECK: [&str; 7] = [
     "clone",
 ];
 
-/// Stages that are not part of the release check.
-const OTHERS: [&str; 2] = ["search", "ci"];
+/// The other tiers that this command can run. It treats each as one stage.
+const OTHERS: [&str; 3] = ["search", "ci", "quick"];
 
 #[derive(Debug, PartialEq, Eq, Args)]
 pub(crate) struct Options {
@@ -71,6 +71,7 @@ fn expand(name: &str) -> Vec<String> {
     if name == "check" {
         return CHECK.map(String::from).to_vec();
     }
+    let name = name.strip_prefix("release::").unwrap_or(name);
     if is_stage(stage_of(name)) {
         vec![name.to_owned()]
     } else {
@@ -88,11 +89,13 @@ fn stage_of(name: &str) -> &str {
 
 /// Returns the command of nextest that runs or lists the tests whose names start with `name`.
 fn nextest(root: &Path, action: &str, name: &str) -> Command {
+    let is_release = CHECK.contains(&stage_of(name));
+    let tier = if is_release { "release::" } else { "" };
     let mut nextest = testing::nextest(root, action);
     nextest
         .args(testing::WORKSPACE)
-        .args(["--test=long", "--profile=long", "--run-ignored=all"])
-        .arg(format!("--filterset=test(/^{name}/)"))
+        .args(["--test=scenarios", "--test=scripts", "--profile=long"])
+        .arg(format!("--filterset=test(/^{tier}{name}/)"))
         // In the release check, a test that cannot run fails.
         .env_remove("SKIP_LOG");
     nextest
@@ -124,7 +127,7 @@ fn run_tests(root: &Path, name: &str, options: &Options) -> Outcome {
     if !options.list {
         install_packages(stage)?;
         // These stages compile the programs that they test.
-        if !["source", "clone", "ci"].contains(&stage) {
+        if !["source", "clone", "ci", "quick"].contains(&stage) {
             shipped::build(root)?;
             nextest.env("SHIPPED", root.join(shipped::FOLDER));
         }
@@ -157,6 +160,7 @@ mod tests {
     #[test]
     fn expands_check_and_short_names() {
         assert_eq!(expand("check"), CHECK);
+        assert_eq!(expand("release::packages::deb"), ["packages::deb"]);
         assert_eq!(expand("sim"), ["source::sim"]);
         assert_eq!(expand("sim-worlds"), ["source::sim-worlds"]);
         assert_eq!(expand("search::sim-worlds"), ["search::sim-worlds"]);

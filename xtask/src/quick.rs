@@ -1,6 +1,7 @@
 //! The selection of `cargo xtask test`, which has to be quick in a fresh clone.
 //!
-//! `--all` runs these tests too, so a test that is in none of these lists still runs in CI.
+//! It uses cargo, because nextest takes minutes to compile, and names test programs so that cargo
+//! builds no others. `--all` runs these tests too, so a test that is in no list still runs in CI.
 
 /// Packages that only test or document the product. The quick run leaves out their unit tests.
 const TEST_TOOLS: &[&str] = &[
@@ -60,7 +61,7 @@ pub(crate) fn steps() -> [(&'static str, Vec<String>); 3] {
     programs.push("--".to_owned());
     programs.extend(each("--skip", SLOW));
 
-    let scenarios = "--test=long -- --ignored --test-threads=6 ci::quick::";
+    let scenarios = "--test=scenarios -- --test-threads=6 quick::cluster::";
     [
         ("unit tests", units),
         ("daemons, tools and simulated samples", programs),

@@ -36,9 +36,6 @@ impl Options {
 /// so that cargo would compile them again.
 pub(crate) const WORKSPACE: [&str; 2] = ["--workspace", "--all-features"];
 
-/// Directory for the logs of failed scenarios.
-pub(crate) const LOGS: &str = "target/test-logs";
-
 /// Arguments of `cargo nextest run` for `--all`. The profiles are in `.config/nextest.toml`.
 ///
 /// These runs must not overlap, because the first and the last both check reaction times.
@@ -50,7 +47,7 @@ const ALL: [(&str, &str); 3] = [
     ),
     (
         "gates, scenarios and installed packages",
-        "--profile=long --workspace --all-features --test=long --run-ignored=all ci::",
+        "--profile=long --workspace --all-features --test=scenarios --test=scripts -E test(/^(quick|ci)::/)",
     ),
 ];
 

@@ -203,6 +203,13 @@ pub fn build_missing(names: &[&str]) {
     );
 }
 
+/// Returns the directory with the programs of the packages, if `$SHIPPED` names them, as it does in
+/// the release check.
+#[must_use]
+pub fn shipped_programs() -> Option<PathBuf> {
+    env::var_os("SHIPPED").map(|path| PathBuf::from(path).join("release"))
+}
+
 /// Returns the directory of our programs. The running test is in its subdirectory `deps`.
 ///
 /// # Panics

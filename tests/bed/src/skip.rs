@@ -43,12 +43,19 @@ pub fn because(reason: impl Display) {
     }
 }
 
+/// Reports a scenario, a script or a part of one as skipped.
+///
+/// Fails under nextest without `$SKIP_LOG`, as in the release check, because nextest sees only the
+/// exit status and would report the test as passed.
+pub fn unless_required(name: &str, reason: &str) -> anyhow::Result<()> {
+    eprintln!("{MARK}{name}: {reason}");
+    let is_noticed = record(name, reason) || env::var_os("NEXTEST").is_none();
+    anyhow::ensure!(is_noticed, "cannot run: {reason}");
+    Ok(())
+}
+
 /// Appends a skip to the file `$SKIP_LOG`. Returns `false` if that variable is not set.
-///
-/// # Panics
-///
-/// The file cannot be written, so that nobody would learn of the skip.
-pub fn record(name: &str, reason: &str) -> bool {
+fn record(name: &str, reason: &str) -> bool {
     let Some(path) = env::var_os(LOG) else {
         return false;
     };

@@ -4,14 +4,15 @@ mod outages;
 mod releases;
 
 use anyhow::{Context as _, Result, bail, ensure};
-use clap::{Arg, ArgAction, ArgMatches, Command, value_parser};
+use clap::{
+    Arg, ArgAction, ArgMatches, Command, CommandFactory as _, FromArgMatches as _, value_parser,
+};
 use real_cluster::model_comparison::{self, Sequence};
 use real_cluster::pacemaker::writes;
 use real_cluster::program::{Pairing, Programs, missing_system};
-use real_cluster::report::Tally;
-use real_cluster::runner::{self, Plan};
-use real_cluster::scenario::{self, RandomRun, Scenario};
-use real_cluster::{demo, fake_server, host, idle, interrupt, messages, run_folder, watcher};
+use real_cluster::{
+    demo, fake_server, harness, host, idle, interrupt, messages, run_folder, scenario, watcher,
+};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
@@ -36,51 +37,7 @@ fn command() -> Command {
         .value_name("FOLDER")
         .value_parser(value_parser!(PathBuf))
         .help("Directory with our programs [default: the directory of real-cluster]");
-    let run = Command::new("run")
-        .about("Runs scenarios and prints their results")
-        .arg(pairing("all"))
-        .arg(
-            Arg::new("scenario")
-                .long("scenario")
-                .value_name("NAME")
-                .help("Only scenarios whose name starts with NAME (see `real-cluster list`)"),
-        )
-        .arg(
-            Arg::new("exact")
-                .long("exact")
-                .action(ArgAction::SetTrue)
-                .requires("scenario")
-                .help("Only the scenario whose whole name is NAME"),
-        )
-        .arg(number("jobs", "4", "Number of scenarios at a time"))
-        .arg(number("repeat", "1", "Number of runs of each scenario"))
-        .arg(
-            number(
-                "others",
-                "1",
-                "Number of runs with a C program [default: as --repeat]",
-            )
-            .default_value(None),
-        )
-        .arg(
-            number(
-                "minutes",
-                "5",
-                "Duration of random scenarios [default: their own]",
-            )
-            .default_value(None),
-        )
-        .arg(
-            Arg::new("seed")
-                .long("seed")
-                .value_name("N")
-                .value_parser(value_parser!(u64))
-                .help("Repeats the steps of the random scenario that printed this seed"),
-        )
-        .arg(keep(
-            "Copies the files and complete logs of failed scenarios to this directory",
-        ))
-        .arg(programs.clone());
+    let run = harness::Options::command().name("run");
     let demo = Command::new("demo")
         .about("Shows how a cluster of two nodes gets its third vote, splits and heals")
         .arg(pairing("ours-ours"))
@@ -106,7 +63,9 @@ fn command() -> Command {
         .subcommand(releases::observe_command().arg(programs))
         .subcommand(releases::compare_command())
         .subcommand(votequorum_command())
-        .subcommand(Command::new("list").about("Lists the scenarios"))
+        .subcommand(
+            Command::new("list").about("Lists the scenarios, with their tiers and purposes"),
+        )
         .subcommand(Command::new("clean").about("Removes leftovers of killed runs"))
         .subcommands(host_commands())
 }
@@ -186,7 +145,7 @@ fn pairing(default: &'static str) -> Arg {
         .long("pairing")
         .value_name("QDEVICE-QNETD")
         .default_value(default)
-        .help("Programs to combine: ours-ours, c-ours, ours-c, c-c; `run` also accepts all, and ours for all but c-c")
+        .help("Programs to combine: ours-ours, c-ours, ours-c, c-c; `outages` also accepts all, and ours for all but c-c")
 }
 
 fn number(name: &'static str, default: &'static str, help: &'static str) -> Arg {
@@ -210,7 +169,8 @@ fn run(words: &ArgMatches) -> Result<ExitCode> {
         Some(("idle", words)) => measure_idle(words)?,
         Some(("list", _)) => {
             for scenario in scenario::all() {
-                println!("{:<18} {}", scenario.name, scenario.about);
+                let tier = scenario.tier(Pairing::WITH_OURS[0]);
+                println!("{tier:<7} {:<18} {}", scenario.name, scenario.about);
             }
         }
         Some(("clean", _)) => {
@@ -241,46 +201,10 @@ fn run(words: &ArgMatches) -> Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-fn plan(words: &ArgMatches) -> Result<Plan> {
-    let text = |name| words.get_one::<String>(name).map(String::as_str);
-    let minutes = words.get_one::<u32>("minutes");
-    let mut scenarios = chosen(text("scenario"))?;
-    if words.get_flag("exact") {
-        scenarios.retain(|one| text("scenario") == Some(&one.name));
-    }
-    Ok(Plan {
-        scenarios,
-        pairings: pairings(text("pairing").context("no pairing")?)?,
-        jobs: count(words, "jobs")?,
-        repeat: count(words, "repeat")?,
-        others: optional_count(words, "others")?,
-        random: RandomRun {
-            length: minutes.map(|&minutes| Duration::from_secs(60) * minutes),
-            seed: words.get_one("seed").copied(),
-        },
-        keep: words.get_one("keep").cloned(),
-    })
-}
-
 fn play(words: &ArgMatches) -> Result<ExitCode> {
-    let plan = plan(words)?;
-    interrupt::listen()?;
-    let tally = runner::run(&plan, &programs(words)?)?;
-    println!("{tally}");
-    interrupt::check()?;
-    verdict(tally)
-}
-
-fn verdict(tally: Tally) -> Result<ExitCode> {
-    ensure!(
-        tally != Tally::default(),
-        "nothing has run, because no selected scenario applies to these programs"
-    );
-    Ok(if tally.failed == 0 {
-        ExitCode::SUCCESS
-    } else {
-        ExitCode::FAILURE
-    })
+    let helper = std::env::current_exe().context("cannot find the path of this program")?;
+    let built = helper.parent().context("no directory with programs")?;
+    harness::main(harness::Options::from_arg_matches(words)?, built)
 }
 
 fn compare_model(words: &ArgMatches) -> Result<ExitCode> {
@@ -342,19 +266,6 @@ fn programs(words: &ArgMatches) -> Result<Programs> {
     Ok(Programs { helper, ours })
 }
 
-fn chosen(prefix: Option<&str>) -> Result<Vec<Scenario>> {
-    let mut scenarios = scenario::all();
-    scenarios.retain(|one| match prefix {
-        Some(prefix) => one.name.starts_with(prefix),
-        None => !one.by_name_only,
-    });
-    ensure!(
-        !scenarios.is_empty(),
-        "unknown scenario (see `real-cluster list`)"
-    );
-    Ok(scenarios)
-}
-
 fn pairings(text: &str) -> Result<Vec<Pairing>> {
     match text {
         "all" => return Ok(Pairing::ALL.to_vec()),
@@ -366,93 +277,6 @@ fn pairings(text: &str) -> Result<Vec<Pairing>> {
 }
 
 fn count(words: &ArgMatches, name: &str) -> Result<usize> {
-    optional_count(words, name)?.context("a number has a default")
-}
-
-fn optional_count(words: &ArgMatches, name: &str) -> Result<Option<usize>> {
-    let number = words.get_one::<u32>(name);
-    Ok(number.map(|&number| usize::try_from(number)).transpose()?)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use real_cluster::suite::Suite;
-    use std::collections::BTreeSet;
-
-    /// Returns the scenarios and pairings of `real-cluster run OPTIONS`.
-    fn runs(options: &str) -> BTreeSet<(String, Pairing)> {
-        let words = ["real-cluster", "run"]
-            .into_iter()
-            .chain(options.split(' '));
-        let matches = command().try_get_matches_from(words).unwrap();
-        let plan = plan(matches.subcommand_matches("run").unwrap()).unwrap();
-        let runs = plan.runs().into_iter();
-        runs.map(|(scenario, pairing)| (scenario.name.clone(), pairing))
-            .collect()
-    }
-
-    fn runs_of(suites: [Suite; 2]) -> BTreeSet<(String, Pairing)> {
-        let mut runs = BTreeSet::new();
-        for scenario in scenario::all() {
-            for pairing in Pairing::ALL {
-                if Suite::of(&scenario, pairing).is_some_and(|suite| suites.contains(&suite)) {
-                    runs.insert((scenario.name.clone(), pairing));
-                }
-            }
-        }
-        runs
-    }
-
-    fn ci_runs() -> BTreeSet<(String, Pairing)> {
-        runs_of([Suite::Quick, Suite::Usual])
-    }
-
-    fn nightly_runs() -> BTreeSet<(String, Pairing)> {
-        runs_of([Suite::Mixed, Suite::Long])
-    }
-
-    #[test]
-    fn exact_name_selects_one_scenario() {
-        assert!(runs("--scenario isolate1 --pairing c-c").len() > 1);
-        assert_eq!(runs("--scenario isolate1 --pairing c-c --exact").len(), 1);
-    }
-
-    #[test]
-    fn every_run_is_in_ci_or_nightly() {
-        let covered = &ci_runs() | &nightly_runs();
-        let mut wanted = runs("--pairing ours");
-        for long in ["overlap", "twenty-stalls", "tls-full"] {
-            wanted.extend(runs(&format!("--pairing ours --scenario {long}")));
-        }
-        let ours = Pairing::WITH_OURS[0];
-        wanted.extend(scenario::all().into_iter().map(|one| (one.name, ours)));
-        let benchmarks = runs("--pairing ours-ours --scenario benchmark-");
-        // The stage `compare` runs this one, because it needs the programs of the latest release.
-        let update = runs("--pairing ours-ours --scenario ring-update --exact");
-        assert_eq!(&wanted - &covered, &benchmarks | &update);
-    }
-
-    #[test]
-    fn stage_compare_runs_the_rolling_update() {
-        let campaigns = include_str!("../../long/tests/long/campaigns.rs");
-        assert!(campaigns.contains("--scenario ring-update --pairing ours-ours"));
-    }
-
-    #[test]
-    fn ci_has_our_programs_and_ten_mixed_runs() {
-        let (ci, ours) = (ci_runs(), runs("--pairing ours-ours"));
-        assert!(ours.is_subset(&ci));
-        assert_eq!((&ci - &ours).len(), 10);
-    }
-
-    #[test]
-    fn fails_if_nothing_has_run() {
-        assert!(verdict(Tally::default()).is_err());
-        let passed = Tally {
-            passed: 1,
-            ..Tally::default()
-        };
-        assert_eq!(verdict(passed).unwrap(), ExitCode::SUCCESS);
-    }
+    let number: u32 = *words.get_one(name).context("a number has a default")?;
+    Ok(number.try_into()?)
 }

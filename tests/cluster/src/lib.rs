@@ -6,11 +6,9 @@
 //! ```text
 //! demo        the demonstration
 //! scenario    the tests
-//! suite       which tests run in CI, and which nightly
+//! harness     presents them to cargo and nextest
 //! model_comparison  compares the model of votequorum with the real one
 //! replay      plays a world of the simulator on real nodes
-//! runner      runs the tests in parallel
-//! report      prints the results of the tests
 //! pacemaker   Pacemaker, fencing and a service on a cluster
 //! cluster     a cluster and its arbiter; causes and ends network failures
 //! node        a cluster node and its programs
@@ -41,6 +39,7 @@ pub mod demo;
 pub mod disk;
 pub mod exporter;
 pub mod fake_server;
+pub mod harness;
 pub mod idle;
 pub mod keys;
 pub mod messages;
@@ -53,14 +52,11 @@ pub mod pacemaker;
 pub mod program;
 pub mod quorum_status;
 pub mod replay;
-pub mod report;
 pub mod reports;
 pub mod run_folder;
-pub mod runner;
 pub mod sbd;
 pub mod scenario;
 mod slow_link;
-pub mod suite;
 pub mod table;
 pub mod votes;
 pub mod watcher;

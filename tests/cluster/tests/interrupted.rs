@@ -28,7 +28,7 @@ fn missing() -> Vec<String> {
 /// exited.
 fn interrupted_run(folder: &Path, signal: Signal) -> Result<ExitStatus> {
     let mut run = Command::new(PROGRAM)
-        .args(["run", "--pairing", "c-c", "--scenario", "isolate1"])
+        .args(["run", "--exact", "manual::cluster::c-c::isolate1"])
         .env("TMPDIR", folder)
         .stdout(Stdio::null())
         .stderr(Stdio::null())

@@ -46,7 +46,7 @@ observe() {
     echo "Observing $name, into $observations"
     # The comparison reports each cell that could not be observed.
     real_cluster observe --release "$name" --programs "$programs" --plugin "$observations/plugin" --jobs "${JOBS:-12}" \
-        "$observations" "$@" || [ $? = 1 ]
+        "$observations" "$@" || [ $? = 101 ]
 }
 
 earlier=${1:-$("$root/tests/programs/released/latest.sh")} later=${2:-today}

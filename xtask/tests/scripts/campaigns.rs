@@ -1,10 +1,11 @@
-//! Long tests that consist of a single command. [`Test::new`] explains the variables.
+//! Tests that consist of a single command. [`Test::new`] explains the variables.
 
-use crate::test::{Stage, Test};
+use crate::command::Test;
 
-/// Checks of CI that are not Rust tests. They run beside the scenarios, so they have a low
-/// priority.
+/// Checks of CI that are not Rust tests. Those that compile run beside the scenarios, so they have
+/// a low priority.
 const CI: &[(&str, &str)] = &[
+    ("harmless", r#"exec tests/packages/harmless.sh "$BUILT""#),
     ("gates", r#"nice "$BUILT/xtask" gates"#),
     (
         "doc-examples",
@@ -72,7 +73,7 @@ const COMPARE: &[(&str, &str)] = &[
     (
         "rolling-update",
         r#"RELEASE_PROGRAMS=$(tests/programs/released/build.sh "$(tests/programs/released/latest.sh)" --bins) \
-            "$BUILT/real-cluster" run --exact --scenario ring-update --pairing ours-ours --programs "$PROGRAMS" --keep "$TEST_LOGS""#,
+            "$BUILT/real-cluster" run --exact manual::cluster::ours-ours::ring-update --keep "$TEST_LOGS""#,
     ),
     // Outages of 1 to 15 s under Pacemaker. One that looks worse than with C gets up to ten runs on
     // each side, all of which count.
@@ -96,6 +97,10 @@ const COMPARE: &[(&str, &str)] = &[
         r#"for it in load real tls hostile; do "$BUILT/bench" $it --only ours --rounds 1 --ours "$PROGRAMS/corosync-qnetd"; done"#,
     ),
 ];
+
+/// The trials of this script form one test, because each uses the machines and packages of the
+/// previous ones.
+const CLONE: &[(&str, &str)] = &[("build-and-install", "exec tests/packages/clone.sh")];
 
 /// Searches for new faults. Each repeats its command until it fails or its time is up.
 const SEARCH: &[(&str, &str)] = &[
@@ -131,24 +136,24 @@ const SEARCH: &[(&str, &str)] = &[
     // Steps after which real corosync differs from our model of votequorum.
     ("votequorum", r#""$BUILT/real-cluster" votequorum --seed $SEED --sequences 100 --keep "$TEST_LOGS""#),
     // Worlds that end differently on real corosync than in the simulator.
-    ("replay", r#""$BUILT/real-cluster" run --scenario replay-whole --pairing all --repeat 2 --jobs 8 --programs "$PROGRAMS" --keep "$TEST_LOGS""#),
-    ("faults", r#""$BUILT/real-cluster" run --scenario random-faults --pairing ours-ours --seed $SEED --jobs 5 \
-            --programs "$PROGRAMS" --keep "$TEST_LOGS""#),
+    ("replay", r#""$BUILT/real-cluster" run ::replay-whole --random --repeat 2 --test-threads 8 --keep "$TEST_LOGS""#),
+    ("faults", r#""$BUILT/real-cluster" run ours-ours::random-faults --seed $SEED --test-threads 5 --keep "$TEST_LOGS""#),
     // Arbiters are added, removed, replaced and renamed while nodes, arbiters and the network fail.
-    ("changes", r#"seq $SEED $(($SEED + 5)) | xargs -P 6 -n 1 "$BUILT/real-cluster" run --scenario arbiters-change --pairing ours-ours \
-            --programs "$PROGRAMS" --keep "$TEST_LOGS" --minutes 10 --seed"#),
+    ("changes", r#"seq $SEED $(($SEED + 5)) | xargs -P 6 -n 1 "$BUILT/real-cluster" run ours-ours::arbiters-change \
+            --keep "$TEST_LOGS" --minutes 10 --seed"#),
 ];
 
 pub(crate) fn all() -> Vec<Test> {
     let mut tests = Vec::new();
-    for (stage, commands) in [
-        (Stage::Ci, CI),
-        (Stage::Source, SOURCE),
-        (Stage::Compare, COMPARE),
-        (Stage::Search, SEARCH),
+    for (prefix, commands) in [
+        ("ci", CI),
+        ("release::source", SOURCE),
+        ("release::compare", COMPARE),
+        ("release::clone", CLONE),
+        ("search", SEARCH),
     ] {
         for (name, command) in commands {
-            tests.push(Test::new(stage, name, command));
+            tests.push(Test::new(prefix, name, command));
         }
     }
     tests

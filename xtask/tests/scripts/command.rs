@@ -1,14 +1,13 @@
 //! Runs a shell command as a test, keeps its logs, and cleans up if it is terminated.
 
 use anyhow::{Result, ensure};
-use bed::{servers, skip};
+use bed::clock::Moment;
+use bed::{cleanup, interrupt, process, servers, skip};
 use libtest_mimic::{Completion, Trial};
-use real_cluster::clock::Moment;
-use real_cluster::{cleanup, interrupt, process};
 use std::env;
 use std::fs::{self, File};
 use std::hash::{BuildHasher as _, RandomState};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::Duration;
 
@@ -30,32 +29,15 @@ const NARROWING: [&str; 9] = [
 /// both.
 const CLEAN_UP: Duration = Duration::from_secs(40);
 
-/// First part of a test's name. `xtask/src/nightly.rs` lists the stages too.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Stage {
-    Source,
-    Cluster,
-    Compare,
-    Packages,
-    Guides,
-    Containers,
-    Clone,
-    /// Searches for new faults, which do not block a release.
-    Search,
-    /// Tests that `cargo xtask test --all` runs.
-    Ci,
-}
-
 pub(crate) struct Test {
-    stage: Stage,
-    pub(crate) name: String,
+    name: String,
     command: String,
 }
 
 /// Returns the top directory of the repository.
-pub(crate) fn root() -> &'static Path {
+fn root() -> &'static Path {
     let package = Path::new(env!("CARGO_MANIFEST_DIR"));
-    package.ancestors().nth(2).expect("it is tests/long")
+    package.parent().expect("xtask is in the workspace")
 }
 
 impl Test {
@@ -67,39 +49,31 @@ impl Test {
     ///   `SHIPPED` is set, or else `$BUILT`.
     /// - `$TEST_LOGS`: a new directory for logs.
     /// - `$SEED`: a new random number in each round of a search.
-    pub(crate) fn new(stage: Stage, name: &str, command: &str) -> Self {
+    pub(crate) fn new(prefix: &str, name: &str, command: &str) -> Self {
         Self {
-            stage,
-            name: format!("{stage:?}::").to_lowercase() + name,
+            name: format!("{prefix}::{name}"),
             command: command.to_owned(),
         }
     }
 
     pub(crate) fn into_trial(self) -> Trial {
-        let name = self.name.clone();
-        let run = move || {
+        Trial::ignorable_test(self.name.clone(), move || {
             let reasons = self.run().map_err(|error| format!("{error:#}"))?;
             if reasons.is_empty() {
                 return Ok(Completion::Completed);
             }
-            let mut is_recorded = false;
             for reason in &reasons {
-                is_recorded = skip::record(&self.name, reason);
+                skip::unless_required(&self.name, reason)?;
             }
-            let text = reasons.join("; ");
-            // nextest sees only the exit status, and would report an ignored test as passed.
-            if env::var_os("NEXTEST").is_some() && !is_recorded {
-                return Err(format!("cannot run: {text}").into());
-            }
-            Ok(Completion::ignored_with(text))
-        };
-        Trial::ignorable_test(name, run).with_ignored_flag(true)
+            Ok(Completion::ignored_with(reasons.join("; ")))
+        })
     }
 
     /// Runs the command, repeatedly for a search. Returns the reasons for which the test or
     /// parts of it were skipped.
     fn run(&self) -> Result<Vec<String>> {
-        let needs_namespaces = ![Stage::Source, Stage::Search, Stage::Ci].contains(&self.stage);
+        let needs_namespaces =
+            self.name.starts_with("release::") && !self.name.starts_with("release::source::");
         if needs_namespaces && !skip::may_create_namespaces() {
             return Ok(vec![skip::NO_NAMESPACES.to_owned()]);
         }
@@ -108,7 +82,7 @@ impl Test {
         loop {
             interrupt::check()?;
             let skipped = self.run_once()?;
-            if !skipped.is_empty() || self.stage != Stage::Search || end.left().is_zero() {
+            if !skipped.is_empty() || !self.name.starts_with("search::") || end.left().is_zero() {
                 return Ok(skipped);
             }
         }
@@ -150,14 +124,13 @@ impl Test {
 
 fn start(command: &str, logs: &Path) -> Result<Child> {
     let built = servers::build_directory();
-    let shipped = env::var_os("SHIPPED").map(|path| PathBuf::from(path).join("release"));
     let output = File::create(logs.join("output"))?;
     let mut shell = Command::new("sh");
     shell
         .args(["-ec", command])
         .current_dir(root())
         .env("BUILT", &built)
-        .env("PROGRAMS", shipped.unwrap_or(built))
+        .env("PROGRAMS", servers::shipped_programs().unwrap_or(built))
         .env("TEST_LOGS", logs)
         .env(cleanup::MARK, logs)
         .env("CARGO_TERM_COLOR", "never")

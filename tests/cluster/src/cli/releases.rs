@@ -1,6 +1,6 @@
 //! The commands `observe` and `compare`, which `tests/programs/released/compare.sh` uses.
 
-use super::{count, number, programs, verdict};
+use super::{count, number, programs};
 use anyhow::{Context as _, Result, ensure};
 use clap::{Arg, ArgAction, ArgMatches, Command, value_parser};
 use real_cluster::program::{Pairing, missing_system};
@@ -59,9 +59,9 @@ pub(super) fn observe(words: &ArgMatches) -> Result<ExitCode> {
         jobs: count(words, "jobs")?,
     };
     interrupt::listen()?;
-    let tally = run.observe(&cells)?;
+    let code = run.observe(cells);
     interrupt::check()?;
-    verdict(tally)
+    Ok(code)
 }
 
 pub(super) fn compare(words: &ArgMatches) -> Result<ExitCode> {

@@ -10,7 +10,10 @@ mod fencing;
 mod network;
 mod random;
 mod steps;
+mod tier;
 mod votes;
+
+pub use tier::Tier;
 
 use crate::clock::Moment;
 use crate::cluster::Cluster;
@@ -27,20 +30,20 @@ use std::fmt;
 use std::hash::{BuildHasher as _, Hasher as _, RandomState};
 use std::path::Path;
 use std::time::Duration;
+use tier::Tiers;
 
 /// A test of a whole cluster.
 pub struct Scenario {
-    /// Name on the command line.
+    /// Last part of the name of its tests.
     pub name: String,
     /// Description for `real-cluster list`.
     pub about: &'static str,
     /// Whether the scenario always needs the C programs, because it compares our programs with
     /// them.
     pub against_c: bool,
-    /// Whether the scenario runs only if it is selected by name, because it takes a long time.
-    pub by_name_only: bool,
-    /// Whether the scenario needs Pacemaker. It then runs with the first pairing only.
+    /// Whether the scenario needs Pacemaker.
     pub with_pacemaker: bool,
+    tiers: Tiers,
     play: Play,
 }
 
@@ -125,16 +128,9 @@ impl Scenario {
             name: name.into(),
             about,
             against_c: false,
-            by_name_only: false,
             with_pacemaker: false,
+            tiers: Tiers::default(),
             play: Box::new(play),
-        }
-    }
-
-    fn by_name_only(self) -> Self {
-        Self {
-            by_name_only: true,
-            ..self
         }
     }
 
@@ -292,16 +288,11 @@ impl fmt::Display for Logs {
 }
 
 impl Outcome {
-    /// Outcome of a scenario that makes no sense with these programs. It is not counted.
+    /// Outcome of a scenario that makes no sense with these programs.
     pub const LEFT_OUT: Self = Self {
         measures: Vec::new(),
         is_left_out: true,
     };
-
-    /// Returns the measured times, in order.
-    pub fn measures(&self) -> impl Iterator<Item = &(String, Duration)> {
-        self.measures.iter()
-    }
 
     fn add(&mut self, what: impl Into<String>, length: Duration) {
         self.measures.push((what.into(), length));

@@ -3,7 +3,7 @@
 //! They share no decision with our state machines, only their events, actions and messages. So they
 //! can take the place of either program in a simulation. They leave out what no simulation does,
 //! such as malformed messages and other clusters.
-//! `cargo xtask cluster run --scenario replay --pairing c-c` compares them with the real programs.
+//! `cargo xtask cluster run c-c::replay` compares them with the real programs.
 //! The differential tester compares the votes of `lms` and `2nodelms` with those of the real
 //! server.
 

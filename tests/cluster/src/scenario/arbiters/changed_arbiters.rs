@@ -23,13 +23,13 @@ pub(super) fn scenarios() -> Vec<Scenario> {
             "split; the node with the vote keeps one of three arbiters in its list",
             list_shrinks,
         )
-        .by_name_only(),
+        .release_only(),
         Scenario::new(
             "arbiter-returns",
             "node 2 and the arbiter are lost, node 1 gets a new one; both return with the old one, then the network splits",
             arbiter_returns,
         )
-        .by_name_only(),
+        .release_only(),
         Scenario::new(
             "list-grows-from-c",
             "split; the node with the vote adds two arbiters of ours to a C one",
@@ -40,7 +40,7 @@ pub(super) fn scenarios() -> Vec<Scenario> {
             },
         )
         .against_c()
-        .by_name_only(),
+        .release_only(),
         Scenario::new(
             "arbiter-cloned",
             "the name of the arbiter leads node 2 to a copy of its machine: both nodes say so while all is well",

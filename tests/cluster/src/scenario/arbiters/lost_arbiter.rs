@@ -9,7 +9,7 @@ use crate::program::Side;
 use crate::quorum_status::Flag;
 use crate::scenario::steps::partitions::{wait_for_all_nodes, wait_for_service, wait_for_winner};
 use crate::scenario::steps::timing::{pause_randomly, time_without_quorum};
-use crate::scenario::{Outcome, Scenario, Stage, total_overlap};
+use crate::scenario::{Outcome, Scenario, Stage, Tier, total_overlap};
 use anyhow::{Result, ensure};
 use qdevice_pki::certs::KeyKind;
 use std::time::Duration;
@@ -20,7 +20,9 @@ pub(super) fn scenarios() -> Vec<Scenario> {
             "qnetd-restart",
             "qnetd is killed and restarted: the nodes get its vote back",
             restart,
-        ),
+        )
+        .quick()
+        .with_c_nodes(Tier::Quick),
         Scenario::new(
             "last-node-restart",
             "qnetd restarts while its vote keeps a single node quorate: our nodes stay quorate",
@@ -31,7 +33,7 @@ pub(super) fn scenarios() -> Vec<Scenario> {
             "the same with default times and longer absences of qnetd",
             |stage| last_node(stage, Device::with_default_times(), &ABSENCES),
         )
-        .by_name_only(),
+        .release_only(),
         Scenario::new(
             "server-made-anew",
             "qnetd is made anew with its certificates, but without its state, while a single node needs its vote",

@@ -43,7 +43,7 @@ pub(super) fn scenarios() -> Vec<Scenario> {
             "take-over names the step that ends wait_for_all; a force-quorum that is interrupted beside it casts nothing",
             only_ours(take_over_with_wait_for_all),
         )
-        .by_name_only(),
+        .release_only(),
     ]
 }
 

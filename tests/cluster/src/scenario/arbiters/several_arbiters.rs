@@ -32,7 +32,7 @@ pub(super) fn scenarios() -> Vec<Scenario> {
                 )
             },
         )
-        .by_name_only(),
+        .release_only(),
         Scenario::new(
             "three-arbiters-mixed",
             "the same with two of our arbiters and a C one, which fails",
@@ -41,13 +41,13 @@ pub(super) fn scenarios() -> Vec<Scenario> {
                 failures(stage, Device::with_default_times(), &arbiters)
             },
         )
-        .by_name_only(),
+        .release_only(),
         Scenario::new(
             "one-arbiter-default",
             "for comparison: the only arbiter fails in the same ways",
             |stage| failures(stage, Device::with_default_times(), &[stage.pairing.qnetd]),
         )
-        .by_name_only(),
+        .release_only(),
     ]
 }
 

@@ -20,13 +20,13 @@ pub(super) fn scenarios() -> Vec<Scenario> {
             "one of three arbiters gets a new CA; the doctor advises a restore, and that brings it back",
             only_ours(reinstalled_arbiter),
         )
-        .by_name_only(),
+        .release_only(),
         Scenario::new(
             "keys-copied-to-node",
             "node 2 gets the database of node 1, as from crm cluster join; the doctor says so, and revoke refuses",
             only_ours(copied_to_node),
         )
-        .by_name_only(),
+        .release_only(),
     ]
 }
 

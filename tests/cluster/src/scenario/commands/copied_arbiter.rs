@@ -14,7 +14,7 @@ use crate::scenario::{Outcome, Scenario, Stage, only_ours};
 use anyhow::Result;
 
 pub(super) fn scenarios() -> Vec<Scenario> {
-    let scenario = |name, about, play| Scenario::new(name, about, only_ours(play)).by_name_only();
+    let scenario = |name, about, play| Scenario::new(name, about, only_ours(play)).release_only();
     vec![
         scenario(
             "copy-arbiters-set",

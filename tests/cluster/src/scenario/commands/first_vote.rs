@@ -28,14 +28,14 @@ pub(super) fn scenarios() -> Vec<Scenario> {
             only_ours(left_registration),
         )
         .against_c()
-        .by_name_only(),
+        .release_only(),
         Scenario::new(
             "join-apart-c-arbiter",
             "node 1 joins a C arbiter without reaching node 2, which restarts and gets the vote again",
             only_ours(apart_at_c_arbiter),
         )
         .against_c()
-        .by_name_only(),
+        .release_only(),
         Scenario::new(
             "join-full-disk",
             "join refuses on a full disk; a disk that fills up later is named on both nodes, which vote when it has space",
@@ -46,25 +46,25 @@ pub(super) fn scenarios() -> Vec<Scenario> {
             "node 1 joins while the join of node 2 waits for the arbiter",
             only_ours(overtaken),
         )
-        .by_name_only(),
+        .release_only(),
         Scenario::new(
             "join-one-of-three",
             "a node that has lost its device joins one of three arbiters, and is told to add the others",
             only_ours(one_of_three),
         )
-        .by_name_only(),
+        .release_only(),
         Scenario::new(
             "join-two-names",
             "two nodes join one arbiter under different names; they vote, say so, and agree after the fix",
             only_ours(two_names),
         )
-        .by_name_only(),
+        .release_only(),
         Scenario::new(
             "join-two-spellings",
             "two nodes join one arbiter, one of them in capitals and with a dot; they agree, also on a third spelling",
             only_ours(two_spellings),
         )
-        .by_name_only(),
+        .release_only(),
     ]
 }
 

@@ -18,13 +18,13 @@ pub(super) fn scenarios() -> Vec<Scenario> {
             "arbiters set asks before it ends raised votes or a connection that cannot return, and warns of other edits",
             only_ours(running_state),
         )
-        .by_name_only(),
+        .release_only(),
         Scenario::new(
             "command-unforeseen",
             "arbiters set fails if the restart costs the quorum for a reason that appears only then",
             only_ours(unforeseen),
         )
-        .by_name_only(),
+        .release_only(),
     ]
 }
 

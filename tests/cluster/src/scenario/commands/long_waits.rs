@@ -21,13 +21,13 @@ pub(super) fn scenarios() -> Vec<Scenario> {
             "with a timeout of 40 s, join --take-over waits until the vote of the lost arbiter must have ended",
             only_ours(long_timeout),
         )
-        .by_name_only(),
+        .release_only(),
         Scenario::new(
             "command-slow-arbiter",
             "arbiters set fails on the first node if the new arbiter is too slow, and the earlier list comes back",
             only_ours(slow_arbiter),
         )
-        .by_name_only(),
+        .release_only(),
     ]
 }
 

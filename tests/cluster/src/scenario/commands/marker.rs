@@ -47,7 +47,7 @@ pub(super) fn scenarios() -> Vec<Scenario> {
             only_ours(|stage| beside_c_arbiter(stage, change_with_take_over)),
         )
         .against_c()
-        .by_name_only(),
+        .release_only(),
     ];
     scenarios.extend(mixed::scenarios());
     scenarios

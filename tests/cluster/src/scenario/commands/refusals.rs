@@ -21,31 +21,31 @@ pub(super) fn scenarios() -> Vec<Scenario> {
             "a second server runs on another port of the arbiter; the nodes change to it only after the first has stopped",
             only_ours(change_port),
         )
-        .by_name_only(),
+        .release_only(),
         Scenario::new(
             "command-half-joined",
             "node 2 dies before it has joined; node 1 takes over, and node 2 joins later",
             only_ours(half_joined),
         )
-        .by_name_only(),
+        .release_only(),
         Scenario::new(
             "command-stopped-daemon",
             "three nodes with lms remove the device while one daemon is stopped but enabled; then all reboot in a split",
             only_ours(remove_with_stopped_daemon),
         )
-        .by_name_only(),
+        .release_only(),
         Scenario::new(
             "command-half-removed",
             "two of three nodes with lms have removed the device; the third joins again, and the others reboot in a split",
             only_ours(join_after_half_removal),
         )
-        .by_name_only(),
+        .release_only(),
         Scenario::new(
             "command-forced",
             "join asks before it ends a forced vote",
             only_ours(end_forced_vote),
         )
-        .by_name_only(),
+        .release_only(),
     ]
 }
 

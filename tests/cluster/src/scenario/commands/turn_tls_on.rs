@@ -25,13 +25,13 @@ pub(super) fn scenarios() -> Vec<Scenario> {
             "join turns on TLS for nodes that have unused certificates, as after pcs with tls=off",
             only_ours(with_certificates),
         )
-        .by_name_only(),
+        .release_only(),
         Scenario::new(
             "command-tls-required",
             "the fix of status brings back a cluster with tls: off that -s req has locked out",
             only_ours(locked_out),
         )
-        .by_name_only(),
+        .release_only(),
     ]
 }
 

@@ -18,7 +18,7 @@ use anyhow::{Result, ensure};
 use std::time::Duration;
 
 pub(super) fn scenarios() -> Vec<Scenario> {
-    let scenario = |name, about, play| Scenario::new(name, about, only_ours(play)).by_name_only();
+    let scenario = |name, about, play| Scenario::new(name, about, only_ours(play)).release_only();
     vec![
         scenario(
             "site-one-node",

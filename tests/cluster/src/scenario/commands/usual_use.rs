@@ -30,25 +30,25 @@ pub(super) fn scenarios() -> Vec<Scenario> {
             "arbiters set replaces the arbiter; after the first node and after the last, each half reaches another one",
             only_ours(replace_arbiter),
         )
-        .by_name_only(),
+        .release_only(),
         Scenario::new(
             "command-lms",
             "three nodes join with lms and remove it; the last node splits off inside its command, and the others reboot",
             only_ours(last_man_standing),
         )
-        .by_name_only(),
+        .release_only(),
         Scenario::new(
             "command-lost-arbiter",
             "node 2 and the arbiter are lost; node 1 joins an arbiter with another CA and takes over; node 2 follows",
             only_ours(lost_arbiter),
         )
-        .by_name_only(),
+        .release_only(),
         Scenario::new(
             "command-rename",
             "a stopped cluster gets another name, and its nodes join again with a token",
             only_ours(rename),
         )
-        .by_name_only(),
+        .release_only(),
     ]
 }
 

@@ -21,17 +21,17 @@ pub use cell::Cell;
 pub use judge::{Judgement, judge};
 pub use observation::Record;
 
-use super::Outcome;
-use crate::clock::Moment;
 use crate::cluster::Cluster;
+use crate::harness::failure;
 use crate::interrupt;
 use crate::program::{Pairing, Programs};
-use crate::report::{Report, Tally};
 use crate::run_folder::RunFolder;
 use actions::Session;
 use anyhow::Result;
+use libtest_mimic::{Arguments, Trial};
 use std::path::PathBuf;
-use std::sync::{Mutex, PoisonError};
+use std::process::ExitCode;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 /// Time between the starts of two clusters. Each needs most processor time in its first seconds.
@@ -53,33 +53,30 @@ pub struct Run {
 impl Run {
     /// Observes each cell once. A cell fails only if it cannot be observed, and then has only a
     /// log.
-    pub fn observe(&self, cells: &[Cell]) -> Result<Tally> {
-        let (folder, report) = (RunFolder::new()?, Report::default());
-        let queue = Mutex::new(cells.iter());
-        let next = || {
-            let mut queue = queue.lock().unwrap_or_else(PoisonError::into_inner);
-            let cell = queue.next()?;
-            interrupt::pause(START_INTERVAL).ok()?;
-            Some(cell)
+    #[must_use]
+    pub fn observe(self, cells: Vec<Cell>) -> ExitCode {
+        let arguments = Arguments {
+            test_threads: Some(self.jobs),
+            ..Arguments::default()
         };
-        std::thread::scope(|threads| {
-            for _ in 0..self.jobs {
-                threads.spawn(|| {
-                    while let Some(cell) = next() {
-                        let began = Moment::now();
-                        let result = self.observe_cell(&folder, cell);
-                        let outcome = result.map(|()| Outcome::default());
-                        report.ended(&cell.name, OURS, Moment::now().since(began), outcome);
-                    }
-                });
-            }
+        let run = Arc::new(self);
+        let trials = cells.into_iter().map(|cell| {
+            let run = run.clone();
+            Trial::test(cell.name.clone(), move || {
+                run.observe_cell(&cell).map_err(failure)
+            })
         });
-        Ok(report.tally())
+        libtest_mimic::run(&arguments, trials.collect()).exit_code()
     }
 
-    fn observe_cell(&self, folder: &RunFolder, cell: &Cell) -> Result<()> {
+    fn observe_cell(&self, cell: &Cell) -> Result<()> {
+        static STARTING: Mutex<()> = Mutex::new(());
+        let turn = STARTING.lock().unwrap_or_else(PoisonError::into_inner);
+        interrupt::pause(START_INTERVAL)?;
+        drop(turn);
+        let folder = RunFolder::new()?;
         self.record.remove(cell)?;
-        let mut cluster = Cluster::new(folder, &self.programs, OURS, situation::conf(cell))?;
+        let mut cluster = Cluster::new(&folder, &self.programs, OURS, situation::conf(cell))?;
         let mut log = String::new();
         let observed = situation::with(&mut cluster, cell, &self.plugin, |cluster, variables| {
             Session::new(cluster, cell, variables, &mut log).play()

@@ -24,10 +24,9 @@ pub(super) fn scenarios() -> Vec<Scenario> {
         ),
         Scenario::new(
             "benchmark-five-cold",
-            "five such nodes start with three arbiters and corosync's real-time priority; run it with --jobs 1",
+            "five such nodes start with three arbiters and corosync's real-time priority; run only one at a time",
             only_ours(cold_start),
-        )
-        .by_name_only(),
+        ).manual(),
     ]
 }
 

@@ -6,7 +6,7 @@ use crate::conf::{Conf, Debug, Device};
 use crate::interrupt;
 use crate::program::Side;
 use crate::quorum_status::Flag;
-use crate::scenario::{Outcome, Scenario, Stage};
+use crate::scenario::{Outcome, Scenario, Stage, Tier};
 use anyhow::{Result, ensure};
 use libqdevice::base::NodeId;
 use std::fs;
@@ -17,7 +17,7 @@ pub(super) fn scenarios() -> Vec<Scenario> {
             "reload",
             "corosync.conf gets a third node and is reloaded: qnetd gets the new node list, and the node joins",
             reload,
-        ),
+        ).with_c_arbiter(Tier::Quick),
         Scenario::new(
             "reload-times",
             "corosync.conf enables debug messages, shortens the timeout and is reloaded",

@@ -11,7 +11,7 @@ use anyhow::{Result, ensure};
 
 pub(super) fn scenarios() -> Vec<Scenario> {
     vec![
-        Scenario::new("boot2", "two nodes get three votes", boot),
+        Scenario::new("boot2", "two nodes get three votes", boot).quick(),
         Scenario::new(
             "boot4",
             "four nodes start at once, and each gets the vote",
@@ -21,17 +21,19 @@ pub(super) fn scenarios() -> Vec<Scenario> {
                 })
             },
         )
-        .by_name_only(),
+        .release_only(),
         Scenario::new(
             "shutdown",
             "-H of both tools stops both daemons with exit code 0",
             |stage| stop(stage, StopBy::Tool),
-        ),
+        )
+        .quick(),
         Scenario::new(
             "terminate",
             "SIGTERM stops both daemons with exit code 0",
             |stage| stop(stage, StopBy::Signal),
-        ),
+        )
+        .quick(),
     ]
 }
 

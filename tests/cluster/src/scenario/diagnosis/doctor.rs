@@ -21,7 +21,8 @@ pub(super) fn scenarios() -> Vec<Scenario> {
             "doctor",
             "the doctor warns about a cluster without TLS and reports an unreachable server",
             doctor,
-        ),
+        )
+        .quick(),
         Scenario::new(
             "doctor-tls",
             "the doctor accepts valid certificates and names the problem of invalid ones",

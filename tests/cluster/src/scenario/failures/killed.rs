@@ -16,7 +16,8 @@ pub(super) fn scenarios() -> Vec<Scenario> {
             "node-killed",
             "all programs of a node are killed: the survivor keeps quorum",
             node_killed,
-        ),
+        )
+        .quick(),
         Scenario::new(
             "corosync-killed",
             "corosync is killed while its qdevice runs, which exits with 1",

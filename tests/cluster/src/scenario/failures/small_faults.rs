@@ -41,31 +41,31 @@ pub(super) fn scenarios() -> Vec<Scenario> {
                 Side::C => Ok(Outcome::LEFT_OUT),
             },
         )
-        .by_name_only(),
+        .release_only(),
         Scenario::new(
             "fault-cut-off-and-killed",
             "in a split: the node with the vote loses qnetd, and its qdevice is killed after 12 s",
             |stage| holder_dies(stage, &["-f"], Some(Duration::from_secs(12))),
         )
-        .by_name_only(),
+        .release_only(),
         Scenario::new(
             "fault-timeouts-differ",
             "device timeout of 30 s on node 1 and 10 s on node 2, in a split: node 1 loses qnetd, which crashes",
             timeouts_differ,
         )
-        .by_name_only(),
+        .release_only(),
         Scenario::new(
             "fault-node-lists-differ",
             "three of five nodes have loaded a list with a sixth, then the network splits between them and the others",
             node_lists_differ,
         )
-        .by_name_only(),
+        .release_only(),
         Scenario::new(
             "fault-kept-without-server",
             "lms, wait_for_all: node 1 has no qdevice when the network splits, and gets it back when node 2 has the vote but loses qnetd",
             kept_without_server,
         )
-        .by_name_only(),
+        .release_only(),
     ]
 }
 

@@ -62,7 +62,7 @@ pub(super) fn scenarios() -> Vec<Scenario> {
                     "two machines lose power: the other nodes keep or lose quorum as the guide says",
                     move |stage| play(stage, setup, nodes, losses, survives),
                 );
-                scenarios.push(scenario.by_name_only());
+                scenarios.push(scenario.release_only());
             }
         }
     }

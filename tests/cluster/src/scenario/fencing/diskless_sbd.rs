@@ -19,33 +19,31 @@ use std::time::Duration;
 pub(super) fn scenarios() -> Vec<Scenario> {
     let scenario = |name, about, setup| {
         let play = only_ours(move |stage| break_link(stage, setup));
-        Scenario::new(name, about, play)
-            .with_pacemaker()
-            .by_name_only()
+        Scenario::new(name, about, play).with_pacemaker()
     };
     vec![
         scenario(
             "sbd-broken-link",
             "the active node of four loses one peer; with diskless sbd, its service never runs twice",
             Setup::OfGuide,
-        ),
+        ).release_only(),
         scenario(
             "benchmark-sbd-hidden",
             "the same, but the daemons cannot find sbd; measures how long the service runs twice",
             Setup::HiddenSbd,
-        ),
+        ).manual(),
         scenario(
             "benchmark-sbd-policy-stop",
             "the same with the default no-quorum-policy; measures how long the service runs twice",
             Setup::PolicyStop,
-        ),
+        ).manual(),
         Scenario::new(
             "sbd-policy",
             "four nodes with diskless sbd have the wrong no-quorum-policy; the doctor's fix corrects it",
             only_ours(follow_doctor),
         )
         .with_pacemaker()
-        .by_name_only(),
+        .release_only(),
     ]
 }
 

@@ -25,7 +25,7 @@ pub(super) fn scenarios() -> Vec<Scenario> {
                 "the active node of four loses its network; measures the effect on Pacemaker's service",
                 move |stage| outage(stage, token, Duration::from_millis(millis)),
             );
-            scenarios.push(scenario.with_pacemaker().by_name_only());
+            scenarios.push(scenario.with_pacemaker().manual());
         }
     }
     scenarios

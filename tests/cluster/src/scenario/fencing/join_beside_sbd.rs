@@ -18,7 +18,7 @@ pub(super) fn scenarios() -> Vec<Scenario> {
     let scenario = |name, about, play| {
         Scenario::new(name, about, only_ours(play))
             .with_pacemaker()
-            .by_name_only()
+            .release_only()
     };
     vec![
         scenario(

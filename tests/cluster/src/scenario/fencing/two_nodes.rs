@@ -40,7 +40,7 @@ pub(super) fn scenarios() -> Vec<Scenario> {
         "with prefer-active and three arbiters, node 2 keeps its service in a split although its paths to them stall",
         only_ours(split_with_stall),
     );
-    let all = scenarios.into_iter().chain([stalled.by_name_only()]);
+    let all = scenarios.into_iter().chain([stalled.release_only()]);
     all.map(Scenario::with_pacemaker).collect()
 }
 

@@ -25,19 +25,19 @@ pub(super) fn scenarios() -> Vec<Scenario> {
             "default times: two of eight nodes lose each other; the majority delivers messages before Proxmox VE would reset it",
             only_ours(majority_resumes),
         )
-        .by_name_only(),
+        .release_only(),
         Scenario::new(
             "broken-link-returning",
             "default times, lms: an isolated node gets only one of its two links back; the other two keep delivering messages",
             only_ours(inquorate_node_returns),
         )
-        .by_name_only(),
+        .release_only(),
         Scenario::new(
             "broken-link-advice",
             "default times: two of three nodes lose each other; status says that the rings have stalled, and advises no restart",
             only_ours(status_names_the_link),
         )
-        .by_name_only(),
+        .release_only(),
         Scenario::new(
             "benchmark-real-time-link",
             "as benchmark-link-knet-n2-n3-of3, but with corosync's default priority; run only one at a time",
@@ -45,15 +45,13 @@ pub(super) fn scenarios() -> Vec<Scenario> {
                 let fault = between_two_and_three(3);
                 measure(stage, Transport::Knet, &fault, boot_in_real_time)
             },
-        )
-        .by_name_only(),
+        ).manual(),
         Scenario::new(
             "benchmark-real-time-unfenced",
             "the same link fails for 27 s under Pacemaker without fencing; measures for how long the service runs twice; run only one at a time",
             link_returns_without_fencing,
         )
-        .with_pacemaker()
-        .by_name_only(),
+        .with_pacemaker().manual(),
     ];
     for transport in Transport::ALL {
         scenarios.push(Scenario::new(
@@ -73,7 +71,7 @@ pub(super) fn scenarios() -> Vec<Scenario> {
             let with_device = Scenario::new(&name, about, play(Cluster::boot));
             let plain = only_ours(play(start_without_device));
             let plain = Scenario::new(format!("{name}-plain"), about, plain);
-            scenarios.extend([with_device, plain].map(Scenario::by_name_only));
+            scenarios.extend([with_device, plain].map(Scenario::manual));
         }
     }
     scenarios

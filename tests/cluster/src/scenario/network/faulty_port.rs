@@ -26,7 +26,7 @@ pub(super) fn scenarios() -> Vec<Scenario> {
             "default times: node 1 loses 60 % of its packets for a minute; measures the time without quorum",
             lossy_port,
         )
-        .by_name_only(),
+        .release_only(),
     ]
 }
 

@@ -16,8 +16,7 @@ pub(super) fn scenarios() -> Vec<Scenario> {
             format!("benchmark-outage-{nodes}"),
             "default times: the whole network fails for 8.9 s; measures the longest time for which a node has no quorum",
             move |stage| outage(stage, nodes),
-        )
-        .by_name_only()
+        ).manual()
     };
     [4, 6, 8].map(scenario).into()
 }

@@ -46,7 +46,7 @@ pub(super) fn scenarios() -> Vec<Scenario> {
             "only node 1 does not hear node 2, which loses its quorum before node 1 serves",
             only_ours(move |stage| unheard_loser(stage, transport)),
         );
-        scenarios.push(scenario.by_name_only());
+        scenarios.push(scenario.release_only());
     }
     for (name, about, play) in cases {
         for transport in Transport::ALL {
@@ -54,7 +54,9 @@ pub(super) fn scenarios() -> Vec<Scenario> {
             let mut scenario = Scenario::new(format!("{name}-{transport}"), about, play);
             // The short-lived rings last at most 0.6 s, so a daemon on an overloaded machine misses
             // some of them.
-            scenario.by_name_only = name.starts_with("one-way");
+            if name.starts_with("one-way") {
+                scenario = scenario.release_only();
+            }
             scenarios.push(scenario);
         }
     }

@@ -34,7 +34,7 @@ pub(super) fn scenarios() -> Vec<Scenario> {
             "with default times, it is quorate at round trips of 0.2, 1.4 and 3 s, and can connect at 3 s",
             default_timeout,
         )
-        .by_name_only(),
+        .release_only(),
     ]
 }
 

@@ -24,7 +24,7 @@ pub(super) fn scenarios() -> Vec<Scenario> {
             "the same with default times",
             only_ours(|stage| failures(stage, Device::with_default_times())),
         )
-        .by_name_only(),
+        .release_only(),
         Scenario::new(
             "two-addresses",
             "corosync.conf names both addresses as arbiters: the doctor says so, and its fix works",

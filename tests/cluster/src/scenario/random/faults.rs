@@ -39,7 +39,7 @@ pub(super) fn scenarios() -> Vec<Scenario> {
                 "random splits, partial partitions, faults in one direction, lost connections, killed, stopped and restarted daemons for five minutes",
                 move |stage| random_faults(stage, conf.clone(), arbiters),
             );
-            scenarios.push(scenario.by_name_only());
+            scenarios.push(scenario.release_only());
         }
     }
     scenarios

@@ -40,10 +40,9 @@ pub(super) fn scenarios() -> Vec<Scenario> {
         "the simulated world of --seed, with all its steps, ends in the same way on real nodes",
         |stage| {
             let world = chosen_world(stage)?;
-            let options = format!("--pairing {} --seed {}", stage.pairing, world.seed);
-            replay(stage, &world).context(format!(
-                "To repeat it: cargo xtask cluster run --scenario replay-whole {options}"
-            ))
+            let options = format!("{}::replay-whole --seed {}", stage.pairing, world.seed);
+            replay(stage, &world)
+                .context(format!("To repeat it: cargo xtask cluster run {options}"))
         },
     );
     let stopped_twice = Scenario::new(
@@ -52,12 +51,12 @@ pub(super) fn scenarios() -> Vec<Scenario> {
         |stage| replay(stage, &world_with_two_stops()),
     );
     let mut all = vec![
-        stopped_twice.by_name_only(),
+        stopped_twice.release_only(),
         of_limit(Limit::CNodeIgnoresVotes),
-        reduced.against_c().by_name_only(),
-        whole.against_c().by_name_only(),
+        reduced.against_c().release_only(),
+        whole.against_c().release_only(),
     ];
-    all.extend(LIMITS.map(|limit| of_limit(limit).by_name_only()));
+    all.extend(LIMITS.map(|limit| of_limit(limit).release_only()));
     all
 }
 
@@ -81,6 +80,7 @@ fn world_with_two_stops() -> Plan {
 /// Returns the world of the seed. Without a seed, it is a random world that can be played in a few
 /// minutes.
 fn chosen_world(stage: &Stage<'_>) -> Result<Plan> {
+    stage.run.context("a dry run needs no world")?;
     if let Some(seed) = stage.random.seed {
         return Ok(Plan::with_administration(seed));
     }

@@ -5,7 +5,7 @@ use crate::cluster::{Cluster, EVENT_TIMEOUT, Place};
 use crate::conf::{Conf, Device, Heuristics};
 use crate::interrupt;
 use crate::scenario::steps::partitions::wait_for_winner;
-use crate::scenario::{Outcome, Scenario, Stage};
+use crate::scenario::{Outcome, Scenario, Stage, Tier};
 use anyhow::{Result, ensure};
 use std::time::Duration;
 
@@ -20,7 +20,9 @@ pub(super) fn scenarios() -> Vec<Scenario> {
             "heuristics-split",
             "a split in which the heuristics of the preferred node fail: the other node wins",
             split,
-        ),
+        )
+        .with_c_nodes(Tier::Ci)
+        .with_c_arbiter(Tier::Ci),
         Scenario::new(
             "heuristics-on",
             "in a split, the heuristics of the node with the vote fail: the vote moves",

@@ -8,7 +8,7 @@ use crate::scenario::steps::partitions::{
     wait_for_no_quorum, wait_for_service, wait_for_winner, with_random_faults,
 };
 use crate::scenario::steps::timing::pause_randomly;
-use crate::scenario::{Outcome, Scenario, Stage, TOLERANCE, only_ours};
+use crate::scenario::{Outcome, Scenario, Stage, TOLERANCE, Tier, only_ours};
 use anyhow::{Context as _, Result, ensure};
 use libqdevice::base::Algorithm;
 use std::time::Duration;
@@ -19,12 +19,12 @@ pub(super) fn scenarios() -> Vec<Scenario> {
             "isolate1",
             "the preferred node is cut off from everything: the other keeps quorum",
             isolate,
-        ),
+        ).with_c_arbiter(Tier::Quick),
         Scenario::new(
             "isolate1-short",
             "like isolate1, but sooner, with a short heartbeat of our qdevice",
             |stage| isolate_with(stage, "2000", Duration::from_secs(6)),
-        ),
+        ).quick(),
         Scenario::new(
             "isolate-minority",
             "one of four nodes is cut off while qnetd dies: it gives up its quorum when its lease ends",
@@ -35,12 +35,12 @@ pub(super) fn scenarios() -> Vec<Scenario> {
             "node 3 is cut off while qnetd dies and node 2 starts: the limit majority-without-arbiter",
             only_ours(minority_of_three),
         )
-        .by_name_only(),
+        .release_only(),
         Scenario::new(
             "steady-split",
             "in a split, the node with the vote loses qnetd: the other takes over",
             |stage| steady_split(stage, Algorithm::FfSplit, Device::default()),
-        ),
+        ).quick().with_c_nodes(Tier::Ci),
         Scenario::new(
             "steady-split-lms",
             "like steady-split with lms, where a C qnetd sends the other node no vote",

@@ -9,7 +9,7 @@ use crate::conf::{Conf, Device};
 use crate::interrupt;
 use crate::program::Side;
 use crate::quorum_status::Flag;
-use crate::scenario::{Outcome, Scenario, Stage};
+use crate::scenario::{Outcome, Scenario, Stage, Tier};
 use anyhow::Result;
 use libqdevice::base::{Algorithm, NodeId, TieBreaker};
 
@@ -18,11 +18,14 @@ pub(super) fn scenarios() -> Vec<Scenario> {
         ("highest", TieBreaker::Highest, [2, 4], [1, 3]),
         ("node2", TieBreaker::Node(NodeId(2)), [2, 3], [1, 4]),
     ];
-    let mut scenarios = vec![Scenario::new(
-        "lms3-die",
-        "three nodes fail one after another: the last one is quorate alone",
-        die_one_after_another,
-    )];
+    let mut scenarios = vec![
+        Scenario::new(
+            "lms3-die",
+            "three nodes fail one after another: the last one is quorate alone",
+            die_one_after_another,
+        )
+        .with_c_nodes(Tier::Quick),
+    ];
     scenarios.extend(ties.map(|(name, tie_breaker, winner, loser)| {
         Scenario::new(
             format!("lms4-{name}"),
@@ -35,11 +38,14 @@ pub(super) fn scenarios() -> Vec<Scenario> {
         "two nodes split under 2nodelms, then the one with the vote is killed: the other waits, with our programs for a limited time",
         split_and_survive,
     ));
-    scenarios.push(Scenario::new(
-        "lms2-power",
-        "under 2nodelms the preferred node loses power: the other is quorate alone",
-        lose_power,
-    ));
+    scenarios.push(
+        Scenario::new(
+            "lms2-power",
+            "under 2nodelms the preferred node loses power: the other is quorate alone",
+            lose_power,
+        )
+        .with_c_arbiter(Tier::Ci),
+    );
     scenarios
 }
 

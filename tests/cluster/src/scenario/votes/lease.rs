@@ -8,7 +8,7 @@ use crate::program::{Pairing, Side};
 use crate::quorum_status::QuorumStatus;
 use crate::scenario::steps::partitions::{outlast_old_quorum, wait_for_survivor, wait_for_winner};
 use crate::scenario::steps::timing::{pause_randomly, random_fraction, time_without_quorum};
-use crate::scenario::{Outcome, Scenario, Stage, TOLERANCE, total_overlap};
+use crate::scenario::{Outcome, Scenario, Stage, TOLERANCE, Tier, total_overlap};
 use anyhow::{Context as _, Result, ensure};
 use libqdevice::base::Algorithm;
 use libqdevice::vote::WaitForAll;
@@ -44,7 +44,9 @@ pub(super) fn scenarios() -> Vec<Scenario> {
         Scenario::new("twenty-stalls", "like stalls, twenty times", |stage| {
             stalls(stage, 20)
         })
-        .by_name_only(),
+        .with_c_nodes(Tier::Release)
+        .with_c_arbiter(Tier::Release)
+        .release_only(),
     ]
 }
 

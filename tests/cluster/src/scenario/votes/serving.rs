@@ -32,7 +32,7 @@ pub(super) fn scenarios() -> Vec<Scenario> {
         )
     };
     vec![
-        partner_dies(30).by_name_only(),
+        partner_dies(30).release_only(),
         partner_dies(10),
         partner_dies(5),
         Scenario::new(

@@ -22,7 +22,7 @@ pub(super) fn scenarios() -> Vec<Scenario> {
                 "the qdevice of node 1 fails for good, then the nodes split; the name ends in sync_timeout in seconds",
                 move |stage| claim(stage, failure, Duration::from_secs(seconds)),
             )
-            .by_name_only()
+            .release_only()
         }));
     }
     scenarios

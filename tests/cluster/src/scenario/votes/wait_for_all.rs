@@ -38,7 +38,7 @@ pub(super) fn scenarios() -> Vec<Scenario> {
             "lms, wait_for_all: node 2 serves before node 1 notices the split, qnetd crashes, and then reaches one node after the other",
             only_ours(late_node),
         )
-        .by_name_only(),
+        .release_only(),
         Scenario::new(
             "wfa-half",
             "ffsplit, wait_for_all, four nodes in halves: a serving node loses qnetd, its partner keeps serving",

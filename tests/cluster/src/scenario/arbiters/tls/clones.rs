@@ -24,7 +24,7 @@ pub(super) fn scenarios() -> Vec<Scenario> {
             "a clone gets the vote only after the original has left, whose return raises an alarm",
             only_ours(other_addresses),
         )
-        .by_name_only(),
+        .release_only(),
         Scenario::new(
             "clone-same-names",
             "a clone with the same host names stays out while the real nodes reboot in turn",

@@ -31,13 +31,13 @@ pub(super) fn scenarios() -> Vec<Scenario> {
             "the nodes change from tls: off to required and back, one at a time, and stay quorate",
             switch,
         )
-        .by_name_only(),
+        .release_only(),
         Scenario::new(
             "tls-arbiter-on",
             "the arbiter is restarted from -s off to -s on while node 2 is off",
             arbiter_turns_tls_on,
         )
-        .by_name_only(),
+        .release_only(),
     ]
 }
 

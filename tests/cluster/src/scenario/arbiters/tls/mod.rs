@@ -17,7 +17,7 @@ use crate::conf::{Conf, Device, Tls};
 use crate::interrupt;
 use crate::keys::{CertificateSource, TestCertificates, enrol};
 use crate::program::Side;
-use crate::scenario::{Outcome, Scenario, Stage};
+use crate::scenario::{Outcome, Scenario, Stage, Tier};
 use anyhow::{Context as _, Result, ensure};
 use qdevice_pki::certs::KeyKind;
 use std::path::Path;
@@ -50,7 +50,9 @@ pub(super) fn scenarios() -> Vec<Scenario> {
                 });
                 play(stage, &cases)
             },
-        ),
+        )
+        .with_c_nodes(Tier::Ci)
+        .with_c_arbiter(Tier::Ci),
         Scenario::new(
             "tls-full",
             "like tls, with all certificate programs, key types, TLS versions and modes",
@@ -70,7 +72,9 @@ pub(super) fn scenarios() -> Vec<Scenario> {
                 play(stage, &cases)
             },
         )
-        .by_name_only(),
+        .with_c_nodes(Tier::Release)
+        .with_c_arbiter(Tier::Release)
+        .release_only(),
     ];
     scenarios.extend(mismatch::scenarios());
     scenarios.extend(namesakes::scenarios());

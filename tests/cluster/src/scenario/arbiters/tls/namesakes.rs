@@ -23,7 +23,7 @@ pub(super) fn scenarios() -> Vec<Scenario> {
             only_ours(|stage| namesake(stage, Side::C)),
         )
         .against_c()
-        .by_name_only(),
+        .release_only(),
     ]
 }
 

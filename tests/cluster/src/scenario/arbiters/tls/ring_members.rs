@@ -68,12 +68,13 @@ pub(super) fn scenarios() -> Vec<Scenario> {
             "the nodes keep the vote when they restart in turn with full instead of short names",
             only_ours(|stage| with_tls_on(stage, full_names)),
         ),
+        // The stage `compare` runs it, because it needs the programs of the latest release.
         Scenario::new(
             "ring-update",
             "a cluster and its arbiter are updated from RELEASE_PROGRAMS, in each order",
             only_ours(update),
         )
-        .by_name_only(),
+        .manual(),
     ]
 }
 

@@ -36,31 +36,31 @@ pub(super) fn scenarios() -> Vec<Scenario> {
             "the same with our arbiter and a C node; the second address needs --take-over, for which that arbiter may run",
             |stage| new_address(stage, Side::Ours, Side::C),
         )
-        .by_name_only(),
+        .release_only(),
         scenario(
             "mixed-take-over-c-daemon",
             "the nodes split; the take-over fails on the node that still runs the C program, while the arbiter answers",
             take_over_beside_c_daemon,
         )
-        .by_name_only(),
+        .release_only(),
         scenario(
             "mixed-take-over-by-hand",
             "node 2 has left a running C arbiter in a split, with an editor; take-over and force-quorum refuse",
             |stage| beside_c_arbiter(stage, take_over_by_hand),
         )
-        .by_name_only(),
+        .release_only(),
         scenario(
             "mixed-take-over-other-ca",
             "node 2 gives up the CA of a running arbiter in a split; no take-over takes that arbiter for lost",
             take_over_with_other_ca,
         )
-        .by_name_only(),
+        .release_only(),
         scenario(
             "mixed-take-over-later",
             "a C arbiter and node 2 are lost; take-over ends the wait that arbiters set has begun",
             |stage| beside_c_arbiter(stage, take_over_later),
         )
-        .by_name_only(),
+        .release_only(),
         scenario(
             "mixed-take-over-on-arbiter",
             "a C arbiter and node 2 are lost; the new arbiter refuses its own take-over, and proposes that of node 1",
@@ -76,25 +76,25 @@ pub(super) fn scenarios() -> Vec<Scenario> {
             "a C arbiter refuses node 2 in a split; two more arbiters do not outvote it by a take-over",
             |stage| beside_c_arbiter(stage, take_over_with_more),
         )
-        .by_name_only(),
+        .release_only(),
         scenario(
             "mixed-revoked",
             "the arbiter rejects node 2 in a split; force-quorum and a take-over with another CA change nothing",
             revoked,
         )
-        .by_name_only(),
+        .release_only(),
         scenario(
             "mixed-template",
             "a template replaces a C arbiter by ours; join asks nothing",
             |stage| beside_c_arbiter(stage, template),
         )
-        .by_name_only(),
+        .release_only(),
         scenario(
             "mixed-claim",
             "node 1 changes from one C arbiter to another one, and does not claim that the C node has followed",
             claim,
         )
-        .by_name_only(),
+        .release_only(),
     ]
 }
 

@@ -66,56 +66,56 @@ pub(super) fn scenarios() -> Vec<Scenario> {
             "a clean stop of the arbiter sends no mail, but its crash does",
             operation::crash,
         )
-        .by_name_only(),
+        .release_only(),
         scenario(
             "alarms-reboots",
             "the arbiter and node 1 are rebooted in turn, four times each, and the arbiter then dies",
             operation::reboots,
         )
-        .by_name_only(),
+        .release_only(),
         scenario_with(
             Tls::Required,
             "alarms-revoked",
             "the certificate of the cluster is revoked",
             operation::revocation,
         )
-        .by_name_only(),
+        .release_only(),
         scenario(
             "alarms-routine",
             "updates and outages of 5 s send nothing, also with damaged and read-only files",
             routine,
         )
-        .by_name_only(),
+        .release_only(),
         scenario(
             "alarms-drill",
             "a patching round sends no mail, and the failure after the drill is mailed as usual",
             patching_and_drill,
         )
-        .by_name_only(),
+        .release_only(),
         scenario(
             "alarms-fast-flapping",
             "the link of node 1 to the arbiter is down for 15 of every 20 s",
             fast_flapping,
         )
-        .by_name_only(),
+        .release_only(),
         scenario(
             "alarms-slow-flapping",
             "the link of node 1 to the arbiter is down for 35 s, then up for 20 s",
             slow_flapping,
         )
-        .by_name_only(),
+        .release_only(),
         scenario(
             "alarms-even-flapping",
             "the link of node 1 to the arbiter is down for 20 s, then up for 20 s",
             even_flapping,
         )
-        .by_name_only(),
+        .release_only(),
         scenario(
             "alarms-power-cut",
             "after a power cut, only the arbiter boots",
             power_cut,
         )
-        .by_name_only(),
+        .release_only(),
     ]
 }
 

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 pub(super) fn scenarios() -> Vec<Scenario> {
     let scenario = |name, about, play: fn(&Stage<'_>) -> Result<Outcome>| {
-        Scenario::new(name, about, only_ours(play)).by_name_only()
+        Scenario::new(name, about, only_ours(play)).release_only()
     };
     vec![
         scenario(

@@ -13,7 +13,7 @@ pub(super) fn scenarios() -> Vec<Scenario> {
             only_ours(edited_sbd),
         )
         .with_pacemaker()
-        .by_name_only(),
+        .release_only(),
     ]
 }
 

@@ -20,8 +20,7 @@ pub(super) fn scenarios() -> Vec<Scenario> {
             "benchmark-tools",
             "the times of status, metrics, Nagios and doctor: on a healthy node, and while each source hangs",
             only_ours(|stage: &Stage<'_>| play(stage, Mode::Benchmark)),
-        )
-        .by_name_only(),
+        ).manual(),
     ]
 }
 
@@ -136,7 +135,7 @@ impl Trial<'_> {
             self.pacemaker_does_not_come_up()?;
             machines.run("n1", "umount /var/lib/pacemaker/cib")?;
         } else {
-            println!("skip  a hanging cibadmin: pacemakerd is not installed");
+            bed::skip::unless_required("a hanging cibadmin", "pacemakerd is not installed")?;
         }
         self.hang("server", "systemctl", &[KEEPS_VOTE, "Code: check-failed"])?;
         if self.mode == Mode::Benchmark {

@@ -58,7 +58,7 @@ pub(super) fn scenarios() -> Vec<Scenario> {
         if group == "usual" {
             scenario
         } else {
-            scenario.by_name_only()
+            scenario.release_only()
         }
     };
     let groups = GROUPS.map(scenario).into_iter();

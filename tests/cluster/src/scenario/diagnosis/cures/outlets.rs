@@ -33,7 +33,7 @@ pub(super) fn scenarios() -> Vec<Scenario> {
             "all outlets are content with two to four nodes, a C arbiter, a C node, and no device",
             only_ours(healthy_clusters),
         )
-        .by_name_only(),
+        .release_only(),
     ]
 }
 

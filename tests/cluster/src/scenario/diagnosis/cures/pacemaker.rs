@@ -18,7 +18,7 @@ pub(super) fn scenarios() -> Vec<Scenario> {
             only_ours(defeated_vote),
         )
         .with_pacemaker()
-        .by_name_only(),
+        .release_only(),
     ]
 }
 

@@ -14,7 +14,7 @@ use anyhow::{Context as _, Result, ensure};
 pub(super) fn scenarios() -> Vec<Scenario> {
     let scenario = |name, about, play: fn(Machines<'_>) -> Result<()>| {
         let play = move |stage: &Stage<'_>| -> Result<Outcome> { with_device(stage, play) };
-        Scenario::new(name, about, only_ours(play)).by_name_only()
+        Scenario::new(name, about, only_ours(play)).release_only()
     };
     vec![
         scenario(

@@ -28,7 +28,7 @@ pub(super) fn scenarios() -> Vec<Scenario> {
             let conf = Conf::of_nodes(2, Device::default());
             stage.with_cluster_tolerating(Duration::MAX, conf, |cluster, _| play(cluster))
         };
-        Scenario::new(name, about, only_ours(play)).by_name_only()
+        Scenario::new(name, about, only_ours(play)).release_only()
     };
     vec![
         scenario(

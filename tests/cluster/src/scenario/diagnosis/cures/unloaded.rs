@@ -11,7 +11,7 @@ use libqdevice::report::Code;
 
 pub(super) fn scenarios() -> Vec<Scenario> {
     let scenario = |name, about, play: fn(&Stage<'_>) -> Result<Outcome>| {
-        Scenario::new(name, about, only_ours(play)).by_name_only()
+        Scenario::new(name, about, only_ours(play)).release_only()
     };
     vec![
         scenario(

@@ -32,7 +32,7 @@ pub(super) fn scenarios() -> Vec<Scenario> {
                 scenarios.push(if is_usual {
                     scenario
                 } else {
-                    scenario.by_name_only()
+                    scenario.release_only()
                 });
             }
         }
@@ -42,7 +42,7 @@ pub(super) fn scenarios() -> Vec<Scenario> {
                 "the forecast is true while nodes are down",
                 move |stage| nodes_down(stage, nodes, running, algorithm),
             );
-            scenarios.push(scenario.by_name_only());
+            scenarios.push(scenario.release_only());
         }
     }
     let misleading = [
@@ -77,7 +77,7 @@ pub(super) fn scenarios() -> Vec<Scenario> {
             only_ours(|stage| arbiter_on_last_node(stage, 4)),
         ),
     ];
-    scenarios.extend(misleading.map(Scenario::by_name_only));
+    scenarios.extend(misleading.map(Scenario::release_only));
     scenarios
 }
 
