@@ -48,7 +48,8 @@ container_made_anew() {
     on node2 'systemctl stop corosync-qdevice corosync'
     soon "node1 is quorate alone" is_quorate_alone
     begin=$(date +%s)
-    check "the container is made anew without its state" on server 'systemctl stop corosync-qnetd && ! podman ps -a | grep qnetd &&
+    check "the container is made anew without its state" on server 'systemctl stop corosync-qnetd &&
+        podman ps -a >/run/containers && ! grep qnetd /run/containers &&
         rm -r "$(podman volume inspect -f "{{.Mountpoint}}" qnetd)/state" && systemctl start corosync-qnetd'
     # Longer than every lease.
     sleep 20

@@ -86,7 +86,7 @@ clone_with_dnf() {
     soon "the cluster has three votes" on node2 'corosync-quorumtool -s | grep "^Total votes: *3"'
     check "the clone has no new file" lacks . on node1 'cd /root/give/corosync-qdevice && git status --porcelain'
     check "the package names its crates" on server 'rpm -q --provides corosync-qnetd | grep -Fx "bundled(crate(some)) = 1.0~beta"'
-    check "everybody can read its guides" on server 'cd /usr/share/doc/corosync-qnetd && ! find . ! -perm -4 | grep .'
+    check "everybody can read its guides" lacks . on server 'cd /usr/share/doc/corosync-qnetd && find . ! -perm -4'
     rm -rf "$work/rpms" && mkdir "$work/rpms" && on node1 'cd /root/give && tar -c *.rpm' | tar -C "$work/rpms" -x
     tokens_over_ipv6
     for name in $machines; do on "$name" 'echo assumeyes=1 >>/etc/dnf/dnf.conf'; done

@@ -125,7 +125,7 @@ from_release() {
         cmp - /proc/$(pidof corosync-qnetd)/exe'
     check "it knows both nodes" on server 'corosync-qnetd-tool certs list | grep -c "Node:" | grep -x 2'
     check "node1 never lost quorum" on node1 "journalctl -t corosync | grep 'the primary component' &&
-        ! journalctl -t corosync --since @$since | grep non-primary"
+        journalctl -t corosync --since @$since >/run/since && ! grep non-primary /run/since"
     splits Yes No
 }
 

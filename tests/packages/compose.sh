@@ -115,7 +115,7 @@ for n in $(seq 50); do ssh 10.0.0.1 true && break; sleep 0.2; done
 ssh -o PubkeyAuthentication=no -o BatchMode=yes 10.0.0.1 true 2>&1 | grep 'Permission denied (publickey)' && exec real-pvecm "$@"
 SCRIPT
     typed server 'SSH_KEY=$(cat id_rsa.pub) docker compose --profile setup up -d setup'
-    check "that has compiled nothing again" fails grep Compiling "$work/output"
+    check "that has compiled nothing again" lacks Compiling cat "$work/output"
     follow $container_guide 'With pvecm'
     soon "both nodes have the vote" container_votes
     check "the doctor finds nothing" has_clean_doctor
@@ -232,7 +232,7 @@ odd_starts() {
     check "-s overrides the default" on server "$engine exec qnetd corosync-qnetd-tool -s | grep 'TLS:.*Supported'"
     runs server "$engine exec qnetd corosync-qnetd-tool doctor" >/dev/null
     says "set the option -c on in the container's arguments"
-    check "the doctor names nothing that the image lacks" fails grep -e systemctl -e /etc/default -e 'as root' "$work/output"
+    check "the doctor names nothing that the image lacks" lacks 'systemctl|/etc/default|as root' cat "$work/output"
     fix=$(sed -n -e 's/CONTAINER/qnetd/' -e "s#IMAGE#$image#" -e "s/^ *Fix: run \($engine run .*'\).*/\1/p" "$work/output")
     step server "${fix:-false}"
     removes_container

@@ -190,8 +190,8 @@ life_removal() {
     say "Removal"
     follow "$tasks" 'Remove the device'
     follow "$container_guide" Remove
-    check "no container and no key is left" on server3 "all=\$($engine ps -a -q) && test -z \"\$all\" &&
-        ! find /var/lib -path '*/qnetd/nssdb*/key4.db' | grep ."
+    check "no container and no key is left" lacks . on server3 "$engine ps -a -q &&
+        find /var/lib -ignore_readdir_race -path '*/qnetd/nssdb*/key4.db'"
     soon "the cluster is quorate without a device" is_without_device
 }
 

@@ -13,8 +13,8 @@ set -u
 
 # What is left of the files and folders of both packages.
 leftovers() {
-    sh_inside '! find / -xdev \( -path /proc -o -path /sys -o -path /root -o -path /tmp -o -path /var/log -o -path "/var/tmp/systemd-private*" \) -prune -o \
-        \( -name "*corosync-qnetd*" -o -name "*corosync-qdevice*" -o -path "/etc/corosync/q*" -o -path "/var/lib/corosync/q*" -o -path "*org.corosync.Q*" \) ! -path "*/heartbeat/*" ! -name "*ocf_heartbeat_*" -print | grep .'
+    lacks . sh_inside 'find / -ignore_readdir_race -xdev \( -path /proc -o -path /sys -o -path /root -o -path /tmp -o -path /var/log -o -path "/var/tmp/systemd-private*" \) -prune -o \
+        \( -name "*corosync-qnetd*" -o -name "*corosync-qdevice*" -o -path "/etc/corosync/q*" -o -path "/var/lib/corosync/q*" -o -path "*org.corosync.Q*" \) ! -path "*/heartbeat/*" ! -name "*ocf_heartbeat_*" -print'
 }
 certificates() { sh_inside 'cd /etc/corosync && find . -type f -path "*nssdb*" | sort | xargs sha256sum'; }
 restarts() { inside systemctl show -P NRestarts "$1"; }
@@ -193,7 +193,8 @@ upgrade() {
             '(.code | IN("keys-unreadable", "no-permission", "no-database", "database-unusable", "no-certificate", "wrong-certificate"))
                 or (.remedy // "" | contains("certutil"))'
     done
-    check "dpkg finds every file as it was shipped" sh_inside '! dpkg -V corosync-qnetd corosync-qdevice 2>&1 | grep -v " /etc/default/corosync-qnetd$"'
+    check "dpkg finds every file as it was shipped" sh_inside 'dpkg -V corosync-qnetd corosync-qdevice >/run/verified 2>&1 &&
+        ! grep -v " /etc/default/corosync-qnetd$" /run/verified'
     check "the device stops in order" sh_inside 'systemctl stop corosync-qdevice && test "$(systemctl show -P Result corosync-qdevice)" = success'
     check "and starts" inside systemctl start corosync-qdevice
     soon "with the vote" is_connected

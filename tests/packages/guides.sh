@@ -179,7 +179,7 @@ guide_tasks() {
     step node1 'corosync-cfgtool -R'
     follow $tasks 'Turn TLS off'
     soon "all nodes have the vote without TLS" votes 3
-    check "no node uses TLS" fails on server 'corosync-qnetd-tool -lv | grep "TLS active:.*Yes"'
+    check "no node uses TLS" lacks 'TLS active:.*Yes' on server 'corosync-qnetd-tool -lv'
     follow $tasks 'Turn TLS on'
     soon "all nodes have the vote with TLS" votes 3
     check "all nodes are verified" on server 'test "$(corosync-qnetd-tool -lv | grep -c "certificate verified")" = 3'
@@ -258,8 +258,8 @@ guide_uninstall() {
     follow docs/guide/install.md Uninstall
     soon "the cluster is quorate without a device" is_without_device
     for name in $machines; do
-        check "$name has no daemon, keys or options left" on "$name" '! pidof corosync-qnetd corosync-qdevice &&
-            ! ls -d /etc/corosync/qnetd /etc/corosync/qdevice /etc/default/corosync-q* | grep .'
+        check "$name has no daemon, keys or options left" lacks . on "$name" 'pidof corosync-qnetd corosync-qdevice; test $? = 1 &&
+            find /etc -path /etc/corosync/qnetd -o -path /etc/corosync/qdevice -o -path "/etc/default/corosync-q*"'
     done
     left_no_metrics
     lan_down

@@ -75,7 +75,8 @@ harmless() { # COMMAND...
     : >/run/alarms
     "$@" || status=1
     diff <(echo "$before") <(files) || status=1
-    ! sort /run/alarms | uniq -c | grep . && return $status
+    sort /run/alarms | uniq -c
+    [ -e /run/alarms ] && [ ! -s /run/alarms ] && return $status
 }
 # interrupted SIGNAL PROGRAM COMMAND...: sends the signal to all processes of the command, once it
 # runs that stand-in.

@@ -110,8 +110,8 @@ forget_history() {
 warns_of_nothing() {
     local name
     for name in $machines; do
-        on "$name" "journalctl -q --merge -t corosync-qnetd -t corosync-qdevice >/run/all && test -s /run/all &&
-            ! journalctl -q --merge -t corosync-qnetd -t corosync-qdevice -p warning | grep '${1:-}'" || return
+        lacks "${1:-.}" on "$name" "journalctl -q --merge -t corosync-qnetd -t corosync-qdevice >/run/all && test -s /run/all &&
+            journalctl -q --merge -t corosync-qnetd -t corosync-qdevice -p warning" || return
     done
 }
 

@@ -43,9 +43,9 @@ listed_for_rpm() {
 }
 has_what_is_listed() { diff <(listed_for_rpm "$1") <(installed rpm -ql "corosync-$1"); }
 leftovers() {
-    sh_inside '! find / -xdev \( -path /proc -o -path /sys -o -path /root -o -path /tmp -o -path /var/log -o -path "/var/tmp/systemd-private*" \) -prune -o \
+    lacks . sh_inside 'find / -ignore_readdir_race -xdev \( -path /proc -o -path /sys -o -path /root -o -path /tmp -o -path /var/log -o -path "/var/tmp/systemd-private*" \) -prune -o \
         \( -name "*corosync-qnetd*" -o -name "*corosync-qdevice*" \) ! -name "*.rpmsave" ! -path "/var/lib/corosync-qnetd*" \
-        ! -path "*/heartbeat/*" ! -name "*ocf_heartbeat_*" -print | grep .'
+        ! -path "*/heartbeat/*" ! -name "*ocf_heartbeat_*" -print'
 }
 
 installed_rpm() {
@@ -76,7 +76,7 @@ installed_rpm() {
     # As from the C packages, which have no scriptlet that restarts a daemon.
     check "an update restarts both and keeps the options" sh_inside 'cd /root/give &&
         pids() { systemctl show -P MainPID corosync-qnetd corosync-qdevice; } && old=$(pids | grep .) &&
-        rpm --nodeps -U --force --nopostun *.rpm && ! pids | grep -x "$old" &&
+        rpm --nodeps -U --force --nopostun *.rpm && pids >/run/pids && ! grep -x "$old" /run/pids &&
         corosync-qnetd-tool -s -v | grep "allowed clients:.*77"'
     soon "the node has the vote" is_connected
     check "erases" rpm_in --nodeps -e corosync-qnetd corosync-qdevice

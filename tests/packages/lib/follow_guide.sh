@@ -96,7 +96,7 @@ is_quorate_alone() { on node1 'corosync-quorumtool -s | grep -A 3 "^Nodes:  *1$"
 # texts of today's corosync.
 has_served_since() {
     is_quorate_alone && on node1 'journalctl -u corosync | grep "within the primary component"' &&
-        ! on node1 "journalctl -u corosync --since @$1" | grep "non-primary component"
+        lacks "non-primary component" on node1 "journalctl -u corosync --since @$1"
 }
 # The server's machine after a new installation.
 becomes_new() {

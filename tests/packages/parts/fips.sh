@@ -23,7 +23,7 @@ activate = 1
 default_properties = fips=yes
 CONF
     corosync_conf >"$root/etc/corosync/corosync.conf"
-    check "OpenSSL has SHA-256, but no PKCS12KDF" in_fips_root 'echo | openssl sha256; ! openssl list -kdf-algorithms | grep PKCS12KDF'
+    check "OpenSSL has SHA-256, but no PKCS12KDF" lacks PKCS12KDF in_fips_root 'echo | openssl sha256 && openssl list -kdf-algorithms'
     check "the server makes its certificates" in_fips_root 'corosync-qnetd-certutil -i'
     local create="corosync-qdevice-net-certutil -i -c $server/qnetd-cacert.crt"
     enrols_with -M "$create; corosync-qdevice-net-certutil -r -n trial

@@ -61,7 +61,7 @@ timers_after_removal() {
         ! systemctl start corosync-qnetd-textfile && ! systemctl start corosync-qdevice-textfile'
     check "the packages are removed" inside dpkg -r corosync-qnetd corosync-qdevice
     check "their timers neither run nor have failed" lacks textfile inside systemctl list-units 'corosync-*.timer'
-    check "a purge deletes their links" sh_inside 'dpkg -P corosync-qnetd corosync-qdevice && ! find /etc/systemd | grep textfile'
+    check "a purge deletes their links" lacks textfile sh_inside 'dpkg -P corosync-qnetd corosync-qdevice >&2 && find /etc/systemd'
     check "and the links of the hooks" lacks hooks inside find /etc -path '/etc/corosync/*'
     check "no unit stays behind as failed" lacks corosync-q inside systemctl --failed
 }
@@ -100,7 +100,7 @@ update_and_crash() {
     done
     sleep 7
     sh_inside 'systemctl kill -s KILL corosync'
-    soon "the daemon ends with corosync" fails inside pgrep -f /usr/sbin/corosync-qdevice
+    soon "the daemon ends with corosync" sh_inside 'pgrep -f "/usr/sbin/corosync-[q]device"; test $? = 1'
     soon "both start again" sh_inside 'systemctl start corosync corosync-qdevice'
     soon "the node reports an unplanned restart" sh_inside \
         'corosync-qdevice-tool history --events | grep "had not recorded a clean stop"'
@@ -226,7 +226,7 @@ drop_ins_of_rpm() {
     check "as root" drop_in 'User=root\nGroup=watchers\nRuntimeDirectoryMode=0775'
     check "with the group and mode of the unit" sh_inside 'stat -c "%U %G %a" /run/corosync-qnetd | grep -x "root watchers 775"'
     check "and as its own user again" drop_in ''
-    check "who gets the files back" sh_inside "! find $dirs ! -user coroqnetd | grep ."
+    check "who gets the files back" lacks . sh_inside "find $dirs ! -user coroqnetd"
     check "the commands in selinux.conf restore the sandbox" sh_inside 'sed -n "s/^#   //p" /root/give/selinux.conf | sh -ex &&
         grep "NoNewPrivs:.*1" /proc/$(systemctl show -P MainPID corosync-qnetd)/status'
     inside rm -r $units/corosync-qnetd.service.d
@@ -345,7 +345,7 @@ VIEW
     configure_heuristics /usr/local/bin/view
     soon "they see the machine as a command of root does" sh_inside 'grep "reads devices" /run/view &&
         test "$(grep -c "of the machine" /run/view)" = 5 && grep "NoNewPrivs:.*0" /run/view && grep "Seccomp:.*0" /run/view &&
-        ! diff /run/view /proc/self/status | grep "^< Cap"'
+        { diff /run/view /proc/self/status >/run/difference; test $? = 1; } && ! grep "^< Cap" /run/difference'
 }
 
 # What NSS's own tool says of the certificates.

@@ -121,7 +121,7 @@ without_systemd() {
     else
         init_script_actions
     fi
-    soon "both have stopped" fails inside pgrep '^corosync-q'
+    soon "both have stopped" sh_inside 'pgrep "^corosync-q"; test $? = 1'
     inside rm "$options"
     check "with systemd, service starts the units" sh_inside 'for name in corosync-qnetd corosync-qdevice; do
         service $name start && systemctl is-active $name || exit 1; done'

@@ -427,7 +427,9 @@ fn late_restore(stage: &Stage<'_>) -> Result<Outcome> {
             reboot(cluster, id)?;
         }
         // The arbiter still remembers that this cluster has required TLS.
-        on_server("! corosync-qnetd-tool -l | grep 'Node ID' && corosync-qnetd-tool forget test")?;
+        let list = on_server("corosync-qnetd-tool -l")?;
+        ensure!(!list.contains("Node ID"), "{list}");
+        on_server("corosync-qnetd-tool forget test")?;
         interrupt::until("a node at the server", EVENT_TIMEOUT, || {
             let list = on_server("corosync-qnetd-tool -l")?;
             Ok(list.contains("Node ID").then_some(()))
