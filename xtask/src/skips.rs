@@ -10,7 +10,6 @@ use std::process::Command;
 /// Parts of the only reasons for which CI may skip, on a machine that permits everything.
 const EXPECTED: &[&str] = &[
     // `cargo xtask nightly` runs these.
-    "COCKPIT_PICTURES is not set",
     "beside.sh",
     "takes minutes, and runs in the release check",
     // No package provides these.

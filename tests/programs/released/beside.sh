@@ -6,6 +6,9 @@ set -eu
 unset CDPATH
 cd "$(dirname "$0")/../../.."
 RELEASE_PROGRAMS=$(tests/programs/released/build.sh "$1" --package e2e)
-export RELEASE="$1" RELEASE_PROGRAMS
+export RELEASE_PROGRAMS
 cargo xtask build
-cargo test --locked --workspace --all-features --test older_programs -- --ignored "${2:-beside}"
+if [ "${2:-}" = record ]; then
+    exec "${CARGO_TARGET_DIR:-target}/debug/released" record "$1"
+fi
+cargo test --locked --workspace --all-features --test older_programs -- --ignored beside

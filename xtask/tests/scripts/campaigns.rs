@@ -58,9 +58,8 @@ const SOURCE: &[(&str, &str)] = &[
     // do not read.
     (
         "dbus",
-        r#"mkdir -p target/pictures
-        export COCKPIT_PICTURES="$PWD/target/pictures" COCKPIT_CLUSTERS=1000 FLOOD_CLIENTS=2500
-        cargo xtask test --test dbus -- pictures flood --test-threads 1"#,
+        "export COCKPIT_CLUSTERS=1000 FLOOD_CLIENTS=2500
+        cargo xtask test --test dbus -- pictures flood --include-ignored --test-threads 1",
     ),
 ];
 

@@ -6,11 +6,13 @@
 //! samples    reports with every field and word, made from docs/json-schema.json
 //! metrics    metrics that the tools print for these reports
 //! running    D-Bus members, hook variables and journal fields of running daemons
+//! older      runs the programs of a release, and records their replies
 //! ```
 
 mod declared;
 mod lists;
 mod metrics;
+pub mod older;
 mod running;
 mod samples;
 

@@ -6,13 +6,15 @@ use corosync_qdevice_tool::Votequorum;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-/// Lists the public names of today's programs
+/// Records the public names of today's programs, and the replies of a release
 #[derive(Debug, Parser)]
 enum Command {
     /// Prints the names that only running daemons show
     Running,
     /// Writes the public names to a file
     Write { list: PathBuf },
+    /// Stores the replies of the daemons in `$RELEASE_PROGRAMS`; beside.sh runs it
+    Record { release: String },
 }
 
 fn main() -> ExitCode {
@@ -31,6 +33,7 @@ fn main() -> ExitCode {
 fn run(command: Command) -> Result<()> {
     let program = std::env::current_exe()?;
     match command {
+        Command::Record { release } => released::older::record(&release),
         Command::Running => released::print_names(&program),
         Command::Write { list } => released::write(&list, &released::today(&program)?),
     }

@@ -6,21 +6,19 @@
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use bed::schema::Schema;
-use e2e::stage::{Programs, Signal, Testbed};
+use e2e::stage::{Signal, Testbed};
 use libqdevice::base::Millis;
 use libqdevice::report::DeviceReport;
 use qdevice_health::judgement::judge;
 use qdevice_system::clock;
+use released::older::{Replies, old_programs, play, recorded, testbed};
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::os::unix::net::UnixListener;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Command;
-use std::{env, fs, thread};
-
-/// Replies of a daemon by request.
-type Replies = BTreeMap<String, String>;
+use std::{fs, thread};
 
 /// Contains all of today's programs.
 const TODAY: &str = env!("CARGO_BIN_EXE_released");
@@ -64,27 +62,6 @@ const NODE: (&str, &[&str]) = (
         "--metrics",
     ],
 );
-
-/// Requests that the tools send for these options.
-const SERVER_REQUESTS: &[&str] = &[
-    "status",
-    "status verbose",
-    "list",
-    "list verbose",
-    "security",
-    "json status",
-    "json list",
-    "json list cluster \"loopback\"",
-    "json history cluster \"loopback\"",
-    "json what-if cluster \"loopback\" split 1/2",
-];
-const NODE_REQUESTS: &[&str] = &[
-    "status",
-    "status verbose",
-    "heuristics",
-    "json status",
-    "json heuristics",
-];
 
 /// Runs a tool with each of the options. Returns the outputs by option.
 fn run_tool(program: &Path, (name, options): (&str, &[&str]), socket: &Path) -> Replies {
@@ -137,10 +114,6 @@ fn serve(socket: &Path, replies: Replies) {
     });
 }
 
-fn recorded() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("reports")
-}
-
 #[test]
 fn tools_understand_older_daemons() {
     let sockets = tempfile::tempdir().unwrap();
@@ -175,51 +148,22 @@ fn assert_same_health(sent: &str, shown: &Replies) {
     assert!(shown["explain"].starts_with(&today.finding.text));
 }
 
-/// Leads a cluster through states in which the reports differ. Calls `look` with the name of the
-/// state and a running node.
-fn play(testbed: &mut Testbed, mut look: impl FnMut(&str, &Testbed, u32)) {
-    testbed.start_arbiter().unwrap();
-    testbed.start_two().unwrap();
-    look("together", testbed, 1);
-    testbed.split_two().unwrap();
-    look("split", testbed, 2);
-    testbed.signal(1, Signal::KILL).unwrap();
-    testbed.end_of(1).unwrap();
-    look("node-lost", testbed, 2);
-}
-
-/// Programs of the release that `beside.sh` has built: all in one, and a node.
-fn old_programs() -> (PathBuf, Vec<PathBuf>) {
-    let programs = PathBuf::from(env::var_os("RELEASE_PROGRAMS").expect("beside.sh sets it"));
-    (
-        programs.join("loopback-demo"),
-        vec![programs.join("fake-node")],
-    )
-}
-
-fn testbed(arbiter: &Path, node: Vec<PathBuf>) -> Testbed {
-    let programs = Programs {
-        arbiter: vec![arbiter.into(), "qnetd".into()],
-        node,
-        timeout: Some(4_000),
-    };
-    Testbed::new(programs).unwrap()
-}
-
 #[test]
 #[ignore = "needs programs of a release: beside.sh"]
 fn works_beside_other_release() {
     let today = Path::new(TODAY);
     let todays_node = vec![today.into(), "node".into()];
-    let (old, old_node) = old_programs();
+    let (old, old_node) = old_programs().unwrap();
     for (server, node, server_tool, node_tool) in [
         (today, old_node, old.as_path(), today),
         (old.as_path(), todays_node, today, old.as_path()),
     ] {
-        play(&mut testbed(server, node), |_, testbed, id| {
+        play(&mut testbed(server, node).unwrap(), |_, testbed, id| {
             run_tool(server_tool, SERVER, &testbed.arbiter_socket());
             run_tool(node_tool, NODE, &testbed.node_socket(id));
-        });
+            Ok(())
+        })
+        .unwrap();
     }
 }
 
@@ -227,8 +171,8 @@ fn works_beside_other_release() {
 #[test]
 #[ignore = "needs programs of a release: beside.sh"]
 fn server_update_beside_old_node() {
-    let (old, old_node) = old_programs();
-    let mut testbed = testbed(&old, old_node);
+    let (old, old_node) = old_programs().unwrap();
+    let mut testbed = testbed(&old, old_node).unwrap();
     testbed.start_arbiter().unwrap();
     testbed.start_two().unwrap();
     testbed.signal(2, Signal::KILL).unwrap();
@@ -248,30 +192,4 @@ fn server_update_beside_old_node() {
         let passed = clock::now().since(start);
         assert!(passed < 3_000, "no vote for {passed} ms");
     }
-}
-
-#[test]
-#[ignore = "records replies of a release: beside.sh"]
-fn record() {
-    let (old, old_node) = old_programs();
-    let dir = recorded().join(env::var("RELEASE").unwrap());
-    fs::create_dir_all(&dir).unwrap();
-    let replies = |requests: &[&str], ask: &dyn Fn(&str) -> anyhow::Result<String>| -> Replies {
-        let reply = |request: &&str| ((*request).to_owned(), ask(request).unwrap());
-        requests.iter().map(reply).collect()
-    };
-    play(&mut testbed(&old, old_node), |state, testbed, id| {
-        let daemons = BTreeMap::from([
-            (
-                SERVER.0,
-                replies(SERVER_REQUESTS, &|line| testbed.ask_arbiter(line)),
-            ),
-            (
-                NODE.0,
-                replies(NODE_REQUESTS, &|line| testbed.ask(id, line)),
-            ),
-        ]);
-        let text = serde_json::to_string_pretty(&daemons).unwrap() + "\n";
-        fs::write(dir.join(format!("{state}.json")), text).unwrap();
-    });
 }

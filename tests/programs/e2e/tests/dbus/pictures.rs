@@ -1,7 +1,7 @@
-//! Takes pictures of the Cockpit pages in their main states. docs/reference/cockpit.md shows some
-//! of them.
+//! Checks that the Cockpit pages reach each of their main states, and leaves a picture of each in
+//! `target/pictures`. docs/reference/cockpit.md shows some of them.
 //!
-//! `COCKPIT_PICTURES=/FOLDER cargo test -p e2e --test dbus pictures -- --nocapture`
+//! `cargo xtask test --test dbus pictures -- --ignored --nocapture`
 //!
 //! `COCKPIT_CLUSTERS` is the number of clusters in the last picture. The time until the page shows
 //! them is printed.
@@ -25,13 +25,11 @@ use std::process::Command;
 use std::time::{Duration, UNIX_EPOCH};
 use std::{env, fs};
 
-/// Folder for the pictures. `None` if nobody wants any.
+/// Returns the directory for the pictures, if this process runs in the test's namespaces.
 fn folder(test: &str) -> Option<PathBuf> {
-    let Some(folder) = env::var_os("COCKPIT_PICTURES") else {
-        bed::skip::because("COCKPIT_PICTURES is not set");
-        return None;
-    };
-    is_inside(&format!("pictures::{test}")).then(|| folder.into())
+    let folder = bed::bus::top("target/pictures");
+    fs::create_dir_all(&folder).unwrap();
+    is_inside(&format!("pictures::{test}")).then_some(folder)
 }
 
 /// CA of the arbiter, with its database in `/run/nssdb`.
@@ -97,6 +95,7 @@ const LOW: (u32, u32) = (1080, 520);
 const PHONE: (u32, u32) = (390, 760);
 
 #[test]
+#[ignore = "takes minutes, and runs in the release check"]
 fn of_the_server() {
     let Some(folder) = folder("of_the_server") else {
         return;
@@ -187,6 +186,7 @@ fn of_the_server() {
 }
 
 #[test]
+#[ignore = "takes minutes, and runs in the release check"]
 fn of_a_node() {
     let Some(folder) = folder("of_a_node") else {
         return;
