@@ -22,6 +22,8 @@ jobs:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
       - run: git config --global --add safe.directory "$PWD"
       - run: rustup component add clippy rustfmt
+      # The image has no micromamba, with which xtask would install it.
+      - run: curl -fsSL https://github.com/rhysd/actionlint/releases/download/v1.7.12/actionlint_1.7.12_linux_amd64.tar.gz | tar -xz -C /usr/local/bin actionlint
       - run: .ci/run
       - if: failure()
         run: tar --ignore-failed-read -czf logs.tar.gz target/test-logs

@@ -95,7 +95,7 @@ fn cockpit_types(root: &Path) -> Outcome {
 
 fn workflows(root: &Path) -> Outcome {
     let mut actionlint = Command::new("actionlint");
-    actionlint.current_dir(root);
+    actionlint.current_dir(root).env("PATH", machine::path());
     run::status_of(actionlint, "actionlint")
 }
 

@@ -37,9 +37,10 @@ pub(crate) fn is_ci() -> bool {
     std::env::var_os("CI").is_some_and(|value| value == "true")
 }
 
-/// Returns `PATH` with the directories that only root has in it.
+/// Returns `PATH` with the directories that only root has in it, and with that of `install-tool`.
 pub(crate) fn path() -> String {
-    std::env::var("PATH").unwrap_or_default() + ":/usr/sbin:/sbin:/usr/bin:/bin"
+    const INSTALLED: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../target/actionlint/bin");
+    std::env::var("PATH").unwrap_or_default() + ":/usr/sbin:/sbin:/usr/bin:/bin:" + INSTALLED
 }
 
 /// Returns whether a program starts and succeeds. Discards its output.

@@ -194,11 +194,14 @@ pub(crate) fn install_or_name(needs: &[&[Need]]) -> Outcome {
     })
 }
 
-/// Compiles the pinned version of a cargo command, unless cargo already has that command.
+/// Installs the pinned version of a tool that Debian lacks, unless the tool is there already.
 pub(crate) fn install_tool(root: &Path, name: &str) -> Outcome {
     let mut script = Command::new(root.join("xtask/install-tool"));
-    script.arg(name).env("CARGO", env!("CARGO"));
-    status_of(script, &format!("installing cargo-{name}"))
+    script
+        .arg(name)
+        .env("CARGO", env!("CARGO"))
+        .env("PATH", machine::path());
+    status_of(script, &format!("installing {name}"))
 }
 
 /// Returns the packages that are not installed.

@@ -13,7 +13,6 @@ const EXPECTED: &[&str] = &[
     "beside.sh",
     "takes minutes, and runs in the release check",
     // No package provides these.
-    "actionlint is not installed",
     "IPv6 is not available",
     "this version of NSS no longer knows the old format",
 ];

@@ -66,9 +66,12 @@ pub(crate) fn run(root: &Path, options: &Options) -> Outcome {
     if options.all {
         setup::install_or_name(&setup::ALL)?;
         setup::install_tool(root, "nextest")?;
-        // cargo-deny needs a newer Rust than the rest. Without it, its gate is skipped.
-        if let Err(why) = setup::install_tool(root, "deny") {
-            println!("{why}");
+        // cargo-deny needs a newer Rust than the rest, and actionlint needs micromamba. Without one
+        // of them, its gate is skipped, which fails CI.
+        for tool in ["deny", "actionlint"] {
+            if let Err(why) = setup::install_tool(root, tool) {
+                println!("{why}");
+            }
         }
         build_programs(root)?;
         for (name, words) in ALL {
