@@ -41,7 +41,7 @@ pub(crate) struct Line<'a> {
 pub(crate) enum Step {
     Together(RingId),
     Join(Vec<u32>),
-    /// Something that the node with this id does.
+    /// A request of the node with this id.
     Node(u32, Request),
     Crash,
     Wait(u64),
