@@ -135,4 +135,4 @@ lan_up || exit 1
 for name in $machines; do on "$name" 'mkdir -p /root/give'; done
 ssh_access
 git -C "$here" bundle create -q - HEAD | on node1 'cat >/root/project'
-run_trials from_clone usual_build for_arm from_release on_arm
+TRIALS=${TRIALS:-from_clone usual_build for_arm from_release on_arm} run_trials

@@ -112,7 +112,7 @@ mod tests {
             ("steps false", false),
         ] {
             let script = format!(
-                "WORK='{work}'; . ../tests/packages/lib/common.sh; steps() (set -e; $1; true); trial() {{ {trial}; }}; run_trials trial"
+                "WORK='{work}'; . ../tests/packages/lib/common.sh; steps() (set -e; $1; true); trial() {{ {trial}; }}; TRIALS=trial run_trials"
             );
             assert_eq!(
                 crate::machine::succeeds("bash", &["-c", &script]),

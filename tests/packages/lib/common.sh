@@ -87,10 +87,10 @@ run_trial() {
     [ $? = 0 ] || check "the trial $1 runs to its end" false
 }
 
-# run_trials [NAME...]: runs the trials in $TRIALS, or else these, or else those that trials.txt has
-# for this script. Fails if any check has failed.
+# Runs the trials in $TRIALS, or else those that trials.txt has for this script. Fails if any check
+# has failed.
 run_trials() {
-    local trial start trials=${TRIALS:-$*}
+    local trial start trials=${TRIALS:-}
     [ -n "$trials" ] || trials=$(awk -v script="${0##*/}" '!/^#/ && $2 == script { $1 = $2 = ""; print }' "$here/trials.txt")
     [ -n "$trials" ] || check "trials.txt lists the trials of this script" false
     for trial in $trials; do
