@@ -94,7 +94,7 @@ fn nextest(root: &Path, action: &str, name: &str) -> Command {
     let mut nextest = testing::nextest(root, action);
     nextest
         .args(testing::WORKSPACE)
-        .args(["--test=scenarios", "--test=scripts", "--profile=long"])
+        .args(["--test=cluster", "--test=scripts", "--profile=long"])
         .arg(format!("--filterset=test(/^{tier}{name}/)"))
         // In the release check, a test that cannot run fails.
         .env_remove("SKIP_LOG");

@@ -61,7 +61,7 @@ pub(crate) fn steps() -> [(&'static str, Vec<String>); 3] {
     programs.push("--".to_owned());
     programs.extend(each("--skip", SLOW));
 
-    let scenarios = "--test=scenarios -- --test-threads=6 quick::cluster::";
+    let scenarios = "--test=cluster -- --test-threads=6 quick::cluster::";
     [
         ("unit tests", units),
         ("daemons, tools and simulated samples", programs),

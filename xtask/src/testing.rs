@@ -47,7 +47,7 @@ const ALL: [(&str, &str); 3] = [
     ),
     (
         "gates, scenarios and installed packages",
-        "--profile=long --workspace --all-features --test=scenarios --test=scripts -E test(/^(quick|ci)::/)",
+        "--profile=long --workspace --all-features --test=cluster --test=scripts -E test(/^(quick|ci)::/)",
     ),
 ];
 

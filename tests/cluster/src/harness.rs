@@ -1,6 +1,6 @@
 //! Presents each run of a scenario as a test named `TIER::cluster::PAIRING::SCENARIO`.
 //!
-//! The test program `scenarios` and the command `real-cluster run` both consist of this module. A
+//! The test program `cluster` and the command `real-cluster run` both consist of this module. A
 //! failed run is never repeated, because a second one could hide a split brain.
 
 use crate::program::{Pairing, Programs, missing_system};
@@ -87,14 +87,16 @@ impl Harness {
         let mut trials = Vec::new();
         for scenario in scenarios.into_iter().map(Arc::new) {
             for pairing in Pairing::ALL {
-                // Only a list has dry runs, because a scenario may keep their results.
+                let tier = scenario.tier(pairing);
+                // Only a list has dry runs, because a scenario may keep their results. Those of
+                // the manual tier would take long.
                 if self.options.tests.list
+                    && tier == Tier::Release
                     && is_optional(&scenario, pairing)
                     && !scenario.applies_to(&self.programs, pairing)
                 {
                     continue;
                 }
-                let tier = scenario.tier(pairing);
                 for round in 1..=self.options.repeat {
                     let mut name = format!("{tier}::cluster::{pairing}::{}", scenario.name);
                     if self.options.repeat > 1 {

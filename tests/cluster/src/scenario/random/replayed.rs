@@ -80,7 +80,6 @@ fn world_with_two_stops() -> Plan {
 /// Returns the world of the seed. Without a seed, it is a random world that can be played in a few
 /// minutes.
 fn chosen_world(stage: &Stage<'_>) -> Result<Plan> {
-    stage.run.context("a dry run needs no world")?;
     if let Some(seed) = stage.random.seed {
         return Ok(Plan::with_administration(seed));
     }
