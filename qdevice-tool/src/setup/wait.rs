@@ -339,7 +339,9 @@ pub(super) fn state_of_daemon(
     if !behind.is_empty() {
         return Some(State::Behind(behind));
     }
-    let is_changing = replaces_server && !view.has_vote(view.node)
+    // votequorum was asked first, and may still have shown the vote of the earlier arbiter.
+    let has_new_vote = view.has_vote(view.node) && report.cast.vote == Vote::Ack;
+    let is_changing = replaces_server && !has_new_vote
         || report
             .agreement
             .as_ref()

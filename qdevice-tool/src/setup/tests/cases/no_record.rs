@@ -8,7 +8,7 @@ use crate::setup::tests::{join, run};
 use crate::setup::wait::{State, nodes_to_join, own_health, state_of_daemon};
 use crate::setup::wish::{Address, Join, Wish};
 use crate::site::{Process, Site, TWO_NODE};
-use libqdevice::base::{Algorithm, NodeId};
+use libqdevice::base::{Algorithm, NodeId, Vote};
 use libqdevice::report::{ApartNode, AwaitedFor, AwaitedNode, Moment};
 
 fn without_records() -> World {
@@ -226,6 +226,24 @@ fn waiting_peer_is_not_behind() {
         };
         assert_eq!(state_of_daemon(node, &view, &report), Some(expected));
     }
+}
+
+/// A restarted daemon resumes the vote of the earlier arbiter until it has met the new one.
+#[test]
+fn resumed_vote_is_not_that_of_new_arbiter() {
+    let mut world = joined(2, Algorithm::FfSplit);
+    world.nodes[1].switch_off();
+    let site = world.site(0);
+    let node = site.node().unwrap().unwrap();
+    let view = node.view().unwrap();
+    let mut report = site.daemon.report().unwrap().clone();
+    report.link.replaces_server = true;
+    report.cast.vote = Vote::Ack;
+    assert_eq!(state_of_daemon(node, view, &report), Some(State::Voting));
+
+    report.cast.vote = Vote::Nack;
+    let expected = State::NeedsTakeOver(vec![NodeId(2)]);
+    assert_eq!(state_of_daemon(node, view, &report), Some(expected));
 }
 
 #[test]
