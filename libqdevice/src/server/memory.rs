@@ -56,6 +56,9 @@ struct VoteMemory {
     /// Remaining time of the vote, in milliseconds. This value applies if `ring` may still be
     /// intact. See [`Until::apart`](crate::vote::guard::Until::apart).
     apart_ms: u32,
+    /// Whether another machine has taken the id of the node.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    disowned: bool,
 }
 
 /// Format version. Increase it for every change that an older program would misread.
@@ -169,6 +172,7 @@ impl From<SavedCluster> for ClusterMemory {
             ring_nodes: saved.grant.nodes,
             moved_ms: saved.moved.0,
             apart_ms: saved.apart.0,
+            disowned: saved.is_disowned,
         });
         Self {
             name,
@@ -189,6 +193,7 @@ impl From<ClusterMemory> for SavedCluster {
             },
             moved: Millis(vote.moved_ms),
             apart: Millis(vote.apart_ms),
+            is_disowned: vote.disowned,
         });
         Self {
             name: ClusterName::of_text(&cluster.name, cluster.name_hex.as_deref()),
@@ -458,6 +463,7 @@ mod tests {
             },
             moved: Millis(8),
             apart: Millis(9),
+            is_disowned: true,
         };
         let cluster = SavedCluster {
             name: ClusterName::new(*b"\xffK"),

@@ -82,6 +82,8 @@ pub struct SavedGrant {
     pub grant: Grant,
     pub moved: Millis,
     pub apart: Millis,
+    /// See [`Guard::disown`].
+    pub is_disowned: bool,
 }
 
 impl GuardStore {
@@ -224,7 +226,7 @@ impl GuardStore {
         for cluster in saved.clusters {
             let holders = cluster.grants.into_iter().map(|saved| {
                 let holder = Holder {
-                    is_disowned: false,
+                    is_disowned: saved.is_disowned,
                     grant: saved.grant,
                     until: Some(Until {
                         moved: now.after(saved.moved.min(longest)),
@@ -302,6 +304,7 @@ impl SavedCluster {
                 grant: holder.grant.clone(),
                 moved: time_left(now, until.moved),
                 apart: time_left(now, until.apart),
+                is_disowned: holder.is_disowned,
             })
         });
         let grants: Vec<SavedGrant> = grants.collect();

@@ -121,12 +121,28 @@ fn grant_of_other_algorithm_ends() {
     }
 }
 
+#[test]
+fn grant_stays_disowned_across_restart() {
+    let mut guard = lost();
+    guard.disown(NodeId(1));
+    let mut store = new_store();
+    store.close(at(0), name(), guard, ids(&[]));
+    let saved = store.save(at(0), 1, std::iter::empty());
+
+    let mut store = new_store();
+    store.restore(at(0), 1, Some(saved));
+    let mut bench = Bench::open(&mut store, 0, FIRST_NODE);
+    bench.form(&ring(8, &[1]));
+    assert_eq!(bench.blocked_until(&ring(8, &[1])), Some(12_000));
+}
+
 fn saved_cluster(name: ClusterName, moved: u32, apart: u32) -> SavedCluster {
     let grant = SavedGrant {
         node: NodeId(1),
         grant: ring(8, &[1]),
         moved: Millis(moved),
         apart: Millis(apart),
+        is_disowned: false,
     };
     SavedCluster {
         name,
