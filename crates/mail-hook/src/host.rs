@@ -33,9 +33,7 @@ impl Host {
 
     /// Returns the path of a program, if it is installed.
     pub(crate) fn find(&self, program: &str) -> Option<PathBuf> {
-        env::split_paths(&self.search_path)
-            .map(|directory| directory.join(program))
-            .find(|path| path.is_file())
+        which::which_in(program, Some(&self.search_path), "/").ok()
     }
 
     pub(crate) fn command(&self, program: &str) -> Command {

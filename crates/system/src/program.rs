@@ -9,16 +9,17 @@ use anyhow::{Context as _, bail};
 use rustix::fs::{FlockOperation, MemfdFlags, flock, memfd_create};
 use rustix::io::Errno;
 use std::env;
+use std::ffi::{OsStr, OsString};
 use std::fs::{DirBuilder, File};
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::io;
-use std::os::unix::fs::{DirBuilderExt as _, FileExt as _, MetadataExt as _};
-use std::path::{Path, PathBuf};
+use std::os::unix::fs::{DirBuilderExt as _, FileExt as _};
+use std::path::Path;
 use std::process::{Command, Output, Stdio};
 
 /// Runs a program with this input. The error of a late program has the kind `TimedOut`.
 pub fn run(program: &str, args: &[&str], input: &[u8]) -> io::Result<Output> {
-    let path = find(program).ok_or(Errno::NOENT)?;
+    let path = which::which_in(program, Some(search_path()), "/").or(Err(Errno::NOENT))?;
     let mut command = Command::new(&path);
     let mut lock = None;
     if time_left().is_some() {
@@ -34,10 +35,7 @@ pub fn run(program: &str, args: &[&str], input: &[u8]) -> io::Result<Output> {
         }
         command.arg(&path);
     }
-    command.args(args).env(
-        "PATH",
-        env::join_paths(directories()).map_err(io::Error::other)?,
-    );
+    command.args(args).env("PATH", search_path());
     let input = input.to_vec();
     let line = [&[program], args].concat().join(" ");
     ask(&line, move || output(command, lock, &input))
@@ -99,28 +97,18 @@ fn lock_file(program: &Path, args: &[&str]) -> io::Result<File> {
         .open(format!("{LOCKS}/{:016x}", hasher.finish()))
 }
 
-fn find(program: &str) -> Option<PathBuf> {
-    directories()
-        .into_iter()
-        .map(|directory| directory.join(program))
-        .find(|path| {
-            path.metadata()
-                .is_ok_and(|file| file.is_file() && file.mode() & 0o111 != 0)
-        })
-}
-
 /// Returns the directories of `PATH`, of this tool, and of the system. Under cron or `su`, `PATH`
 /// lacks some of them.
-fn directories() -> Vec<PathBuf> {
-    let mut directories = Vec::new();
-    if let Some(path) = env::var_os("PATH") {
-        directories.extend(env::split_paths(&path).filter(|one| !one.as_os_str().is_empty()));
-    }
-    if let Ok(tool) = env::current_exe() {
-        directories.extend(tool.parent().map(Path::to_owned));
-    }
-    directories.extend(env::split_paths(SYSTEM));
-    directories
+fn search_path() -> OsString {
+    let tool = env::current_exe().ok();
+    let own = tool.as_deref().and_then(Path::parent).map(OsString::from);
+    let lists = [env::var_os("PATH"), own, Some(SYSTEM.into())];
+    let lists: Vec<OsString> = lists
+        .into_iter()
+        .flatten()
+        .filter(|it| !it.is_empty())
+        .collect();
+    lists.join(OsStr::new(":"))
 }
 
 const SYSTEM: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";

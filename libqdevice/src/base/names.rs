@@ -1,4 +1,3 @@
-use super::{hex, unhex};
 use std::borrow::Cow;
 use std::fmt;
 use std::sync::Arc;
@@ -30,12 +29,12 @@ impl ClusterName {
     pub fn to_text(&self) -> (String, Option<String>) {
         let text = String::from_utf8_lossy(&self.0).into_owned();
         let is_exact = text.as_bytes() == self.as_bytes();
-        (text, (!is_exact).then(|| hex(&self.0)))
+        (text, (!is_exact).then(|| hex::encode(&self.0)))
     }
 
     /// Returns the name with these [texts](Self::to_text).
     pub fn of_text(text: &str, digits: Option<&str>) -> Self {
-        let bytes = digits.and_then(unhex::<Vec<u8>>);
+        let bytes = digits.and_then(|digits| hex::decode(digits).ok());
         bytes.map_or_else(|| text.into(), Self::new)
     }
 

@@ -3,7 +3,7 @@
 //! They are not a [`MsgType`](super::MsgType), so the lists of supported messages stay as in the C
 //! programs. A server without support replies with [`ServerError`](super::ServerError).
 
-use crate::base::{hex, unhex};
+use hex::FromHex;
 use serde::{Deserialize, Serialize};
 
 /// A message before the TLS handshake of an enrolment.
@@ -66,8 +66,8 @@ impl Hello {
     pub fn parse(line: &[u8]) -> Option<Self> {
         let HelloText { id, proof } = serde_json::from_slice(line).ok()?;
         Some(Self {
-            id: unhex(&id)?,
-            proof: unhex(&proof)?,
+            id: FromHex::from_hex(id).ok()?,
+            proof: FromHex::from_hex(proof).ok()?,
         })
     }
 
@@ -75,8 +75,8 @@ impl Hello {
     #[expect(clippy::missing_panics_doc, reason = "cannot panic")]
     pub fn line(&self) -> Vec<u8> {
         let text = HelloText {
-            id: hex(&self.id),
-            proof: hex(&self.proof),
+            id: hex::encode(self.id),
+            proof: hex::encode(self.proof),
         };
         serde_json::to_vec(&text).expect("the line consists of two texts")
     }

@@ -98,12 +98,9 @@ fn fault_with_search(path: &Path) -> Option<&'static str> {
     if path.components().count() != 1 {
         return fault(path);
     }
-    let dirs = std::env::var_os("PATH").unwrap_or_default();
-    if std::env::split_paths(&dirs).any(|dir| fault(&dir.join(path)).is_none()) {
-        None
-    } else {
-        Some("was not found in PATH")
-    }
+    which::which(path)
+        .is_err()
+        .then_some("was not found in PATH")
 }
 
 /// Returns why a program cannot be executed.

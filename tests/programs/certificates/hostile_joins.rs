@@ -2,7 +2,6 @@
 
 use crate::arbiter::{Arbiter, join};
 use crate::host::Host;
-use libqdevice::base::hex;
 use libqdevice::wire::{Hello, JoinMessage};
 use openssl::ssl::{Ssl, SslContext, SslMethod, SslRef, SslStream, SslVerifyMode, SslVersion};
 use openssl::x509::X509Req;
@@ -81,7 +80,7 @@ fn stored_token_is_useless() {
     let key = token.key().unwrap();
     let file = "/etc/corosync/qnetd/nssdb/joined/tokens.json";
     let stored = server.host.run_ok("cat", &[file]);
-    assert!(stored.contains(&hex(&key.key)) && stored.contains(&hex(&key.id)));
+    assert!(stored.contains(&hex::encode(key.key)) && stored.contains(&hex::encode(key.id)));
     let mut thief = Attacker::connect(server.address);
     for proof in [key.key, key.proof(thief.ssl()).unwrap()] {
         let hello = Hello { id: key.id, proof };

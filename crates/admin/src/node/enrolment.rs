@@ -7,7 +7,8 @@ use crate::shared::env::Env;
 use crate::shared::failure::Failure;
 use crate::shared::join_link::{Link, SignMe, Signed, Terms, Welcome, run_to_end};
 use crate::shared::key_choice::KeyChoice;
-use libqdevice::base::{ClusterName, Millis, host_text, shell_word, unhex};
+use hex::FromHex;
+use libqdevice::base::{ClusterName, Millis, host_text, shell_word};
 use libqdevice::wire::{Hello, JoinMessage};
 use openssl::ssl::{Ssl, SslContext, SslMethod, SslVerifyMode, SslVersion};
 use openssl::x509::{X509, X509Req};
@@ -333,7 +334,7 @@ impl Joining {
                 is_used_up,
                 terms,
             } => {
-                let is_proven = match unhex(&proof) {
+                let is_proven = match FromHex::from_hex(&proof).ok() {
                     Some(proof) => self.token_key.accepts_server(&proof, link.ssl())?,
                     None => false,
                 };

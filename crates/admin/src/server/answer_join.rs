@@ -12,7 +12,6 @@ use crate::shared::files::Owner;
 use crate::shared::inventory::{certificates, must_not_be_revoked_in};
 use crate::shared::join_link::{Link, SignMe, Signed, Welcome, run_to_end};
 use jiff::Timestamp;
-use libqdevice::base::hex;
 use libqdevice::wire::Hello;
 use openssl::ssl::{Ssl, SslContext, SslMethod, SslOptions, SslVersion};
 use openssl::x509::X509;
@@ -132,7 +131,7 @@ async fn prove(
             // A node may repeat its request after the last use. `sign` checks that.
             fault @ (None | Some(TokenFault::UsedUp)) => {
                 let welcome = Welcome::Proven {
-                    proof: hex(&own),
+                    proof: hex::encode(own),
                     cluster: token.cluster.clone(),
                     is_used_up: fault.is_some(),
                     terms: terms::of(&token.cluster),

@@ -126,11 +126,12 @@ fn decompress(file: &Path, mut source: impl Read + Send) -> Result<Vec<u8>, Fail
     let read = source.by_ref().take(BLOCK as u64).read_to_end(&mut first);
     read.map_err(unreadable)?;
     let mut source = first.as_slice().chain(source);
-    let Some((program, _)) = COMPRESSORS
-        .iter()
-        .find(|(_, magic)| first.starts_with(magic))
-    else {
-        return read_limited(source).map_err(unreadable);
+    let program = match infer::get(&first).map(|kind| kind.extension()) {
+        Some("gz") => "gzip",
+        Some("xz") => "xz",
+        Some("zst") => "zstd",
+        Some("bz2") => "bzip2",
+        _ => return read_limited(source).map_err(unreadable),
     };
     let failed = |error: io::Error| {
         let reason = format!("Cannot decompress this file with {program}: {error}");
@@ -275,14 +276,6 @@ fn checksums(files: &Files) -> String {
     checked.map(line).collect()
 }
 
-/// Programs that compress files, with the first bytes of their output.
-const COMPRESSORS: [(&str, &[u8]); 4] = [
-    ("gzip", b"\x1f\x8b"),
-    ("xz", b"\xfd7zXZ\0"),
-    ("zstd", b"\x28\xb5\x2f\xfd"),
-    ("bzip2", b"BZh"),
-];
-
 /// Maximum size of a backup. Thousands of clusters need a few megabytes, and the history 64 MiB.
 const MAX_SIZE: u64 = 1 << 30;
 
@@ -364,7 +357,7 @@ mod tests {
         header.set_path("disk.img").unwrap();
         header.set_size(SIZE);
         header.set_cksum();
-        for start in [&b"QFI"[..], header.as_bytes(), b"\x1f\x8b"] {
+        for start in [&b"QFI"[..], header.as_bytes(), b"\x1f\x8b\x08"] {
             let mut source = start.chain(io::repeat(b'x')).take(SIZE);
             let bytes = decompress(SOURCE.as_ref(), &mut source);
             let files = bytes.and_then(|bytes| read(SOURCE.as_ref(), &bytes));

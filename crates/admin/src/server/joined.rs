@@ -8,7 +8,6 @@ use crate::shared::failure::Failure;
 use crate::shared::files::{Owner, open_unlinked};
 use crate::shared::inventory::{JOINED, JOINED_FILE, JOINED_NODE};
 use jiff::Timestamp;
-use libqdevice::base::hex;
 use openssl::x509::X509;
 use qdevice_pki::certs::{
     Authority, CertError, LockedDir, OpenTokens, Request, Side, fingerprint, random,
@@ -119,7 +118,7 @@ pub(crate) fn make_for(database: &Path, path: &Path, owner: Owner) -> io::Result
         target
     } else {
         let random = random::<8>().map_err(io::Error::other)?;
-        let target = Path::new(STATE_DIR).join(format!("joined-{}", hex(&random)));
+        let target = Path::new(STATE_DIR).join(format!("joined-{}", hex::encode(random)));
         std::os::unix::fs::symlink(&target, path)?;
         target
     };

@@ -2,7 +2,6 @@
 
 use crate::shared::failure::Failure;
 use crate::shared::files::{beside, names_in};
-use libqdevice::base::hex;
 use qdevice_pki::certs::{CertError, random};
 use qdevice_system::problem::Problem;
 use qdevice_system::{durable, secret_output};
@@ -138,7 +137,10 @@ pub(super) fn path_in_proc(file: &File) -> PathBuf {
 
 fn temporary_name(path: &Path) -> io::Result<PathBuf> {
     let number = random::<4>().map_err(io::Error::other)?;
-    Ok(beside(path, &format!("{UNFINISHED}{}", hex(&number))))
+    Ok(beside(
+        path,
+        &format!("{UNFINISHED}{}", hex::encode(number)),
+    ))
 }
 
 /// Removes the temporary files of killed programs that were writing to `path`.

@@ -1,7 +1,6 @@
 use crate::shared::env::Env;
 use crate::shared::failure::Failure;
 use crate::shared::files::{Owner, lock, open_unlinked};
-use libqdevice::base::hex;
 use qdevice_pki::certs::{CertError, Database, FileOwner, LockedDir, Staging, random};
 use qdevice_system::durable;
 use rustix::fs::OFlags;
@@ -87,7 +86,7 @@ impl NewDatabase<'_> {
         } else {
             env.print(format_args!("Creating new noise file {}", noise.display()));
             // The original scripts use this file as a seed. We only create it.
-            staging.write(NOISE, (hex(&random::<20>()?) + "\n").as_bytes())?;
+            staging.write(NOISE, (hex::encode(random::<20>()?) + "\n").as_bytes())?;
         }
         let staged_files = fill(env, &database, &staging, owner)?;
         drop(database);

@@ -1,4 +1,5 @@
 use std::collections::VecDeque;
+use textwrap::{Options, WordSplitter};
 
 /// Content of the terminal.
 #[derive(Debug, Clone, Copy)]
@@ -53,36 +54,21 @@ impl Frame<'_> {
 
     /// Returns the latest events that fit into `room` lines, oldest first. Long events are wrapped.
     fn latest_events(&self, room: usize) -> Vec<String> {
+        let wrapping = Options::new(self.width.into())
+            .subsequent_indent("    ")
+            .word_splitter(WordSplitter::NoHyphenation);
         let mut lines = Vec::new();
         for event in self.events.iter().rev() {
-            let event = wrapped(event, self.width.into());
+            let event = textwrap::wrap(event, &wrapping);
             if !lines.is_empty() && lines.len() + event.len() > room {
                 break;
             }
-            lines.splice(0..0, event);
+            lines.splice(0..0, event.into_iter().map(String::from));
         }
         lines.truncate(room);
         lines
     }
 }
-
-/// Breaks a line between words. Further lines are indented.
-fn wrapped(line: &str, width: usize) -> Vec<String> {
-    let mut lines = Vec::new();
-    let mut rest: Vec<char> = line.chars().collect();
-    while rest.len() > width {
-        // Not in the indentation.
-        let mut blanks = (INDENT.len() + 1..=width).rev();
-        let end = blanks.find(|at| rest[*at] == ' ').unwrap_or(width);
-        lines.push(rest[..end].iter().collect());
-        let next = rest[end..].iter().skip_while(|letter| **letter == ' ');
-        rest = INDENT.chars().chain(next.copied()).collect();
-    }
-    lines.push(rest.into_iter().collect());
-    lines
-}
-
-const INDENT: &str = "    ";
 
 #[cfg(test)]
 mod tests {

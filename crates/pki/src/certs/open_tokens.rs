@@ -1,7 +1,8 @@
 use super::error::CertError;
 use super::join_token::TokenKey;
 use super::names::CertifiedName;
-use libqdevice::base::{hex, parse_stored, unhex};
+use hex::FromHex;
+use libqdevice::base::parse_stored;
 use serde::{Deserialize, Serialize};
 use std::fs;
 use std::io::ErrorKind;
@@ -94,8 +95,8 @@ impl OpenTokens {
         self.tokens
             .retain(|token| token.expires > now - KEPT_SECONDS);
         self.tokens.push(OpenToken {
-            id: hex(&key.id),
-            key: hex(&key.key),
+            id: hex::encode(key.id),
+            key: hex::encode(key.key),
             cluster: cluster.to_string(),
             expires,
             uses,
@@ -114,14 +115,19 @@ impl OpenTokens {
     /// Returns the key of the token with this id. `None` if there is none.
     #[must_use]
     pub fn key(&self, id: [u8; 8]) -> Option<TokenKey> {
-        let token = self.tokens.iter().find(|token| token.id == hex(&id))?;
-        let key = unhex(&token.key)?;
+        let token = self
+            .tokens
+            .iter()
+            .find(|token| token.id == hex::encode(id))?;
+        let key = FromHex::from_hex(&token.key).ok()?;
         Some(TokenKey { id, key })
     }
 
     /// Returns the token with this id. `None` if there is none.
     pub fn token(&mut self, id: [u8; 8]) -> Option<&mut OpenToken> {
-        self.tokens.iter_mut().find(|token| token.id == hex(&id))
+        self.tokens
+            .iter_mut()
+            .find(|token| token.id == hex::encode(id))
     }
 }
 

@@ -1,6 +1,6 @@
 //! D-Bus object paths.
 
-use libqdevice::base::{ClusterName, NodeId, unhex};
+use libqdevice::base::{ClusterName, NodeId};
 use std::fmt::Write as _;
 
 /// Returns the path of a cluster below `root`.
@@ -32,7 +32,7 @@ pub fn cluster_of(root: &str, path: &str) -> Option<ClusterName> {
     let mut name = parts.next()?.as_bytes().to_vec();
     for part in parts {
         let (digits, rest) = part.split_at_checked(2)?;
-        name.extend(unhex::<Vec<u8>>(digits)?);
+        name.extend(hex::decode(digits).ok()?);
         name.extend(rest.as_bytes());
     }
     let name = ClusterName::new(name);

@@ -23,13 +23,14 @@ pub use find::{Found, Refusal, has_line, is_trusted};
 use libqdevice::base::Level;
 use libqdevice::report::HooksReport;
 use mail::Recipients;
-use nix::unistd::{User, geteuid};
+use nix::unistd::User;
 use qdevice_health::events::{
     Delivery, Errand, EventKind, Outbox, Receipt, Record, Source, Troubles,
 };
 use queue::Queue;
 pub use run::SEARCH_PATH;
 use run::{Input, Mode, Runner};
+use rustix::process::geteuid;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -188,7 +189,7 @@ fn start_thread(
 /// `None` if the daemon does not run as root. Hooks then run as the daemon's user.
 fn account(name: &str) -> io::Result<Option<(u32, u32)>> {
     if !geteuid().is_root() {
-        let is_own = || matches!(User::from_name(name), Ok(Some(user)) if user.uid == geteuid());
+        let is_own = || matches!(User::from_name(name), Ok(Some(user)) if user.uid.as_raw() == geteuid().as_raw());
         // "nobody" is the default.
         if name != "nobody" && !is_own() {
             tell!(
