@@ -5,17 +5,24 @@ use crate::base::{NodeId, NodeNames, TlsSupport, shell_command};
 /// Formats a list of nodes: `db1`, `db1 and node 2`, `nodes 1, 2 and 3`. An empty list gives
 /// `no node`.
 pub fn nodes(names: &NodeNames, ids: &[NodeId]) -> String {
-    let [some @ .., last] = ids else {
+    if ids.is_empty() {
         return "no node".to_owned();
-    };
-    if some.is_empty() {
-        return names.phrase(*last);
     }
-    if ids.iter().all(|id| names.unique(*id).is_none()) {
-        return format!("nodes {} and {last}", names.list(some));
+    if ids.len() > 1 && ids.iter().all(|id| names.unique(*id).is_none()) {
+        let numbers: Vec<String> = ids.iter().map(NodeId::to_string).collect();
+        return format!("nodes {}", joined(&numbers));
     }
-    let some: Vec<String> = some.iter().map(|id| names.phrase(*id)).collect();
-    format!("{} and {}", some.join(", "), names.phrase(*last))
+    let phrases: Vec<String> = ids.iter().map(|id| names.phrase(*id)).collect();
+    joined(&phrases)
+}
+
+/// Joins subjects with commas, and the last one with "and".
+pub fn joined(subjects: &[String]) -> String {
+    match subjects {
+        [] => String::new(),
+        [only] => only.clone(),
+        [some @ .., last] => format!("{} and {last}", some.join(", ")),
+    }
 }
 
 /// Formats the address of a client. An IPv4 client of an IPv6 socket has an IPv4 address.
@@ -61,18 +68,14 @@ pub const fn verb<'a>(ids: &[NodeId], one: &'a str, many: &'a str) -> &'a str {
     if ids.len() == 1 { one } else { many }
 }
 
-/// Begins a sentence with a list of nodes. Names keep their case.
-pub fn sentence(nodes: &str) -> String {
-    match nodes.strip_prefix("no") {
-        Some(rest)
-            if ["", "de", "des"]
-                .map(Some)
-                .contains(&rest.split(' ').next()) =>
-        {
-            format!("No{rest}")
-        }
-        _ => nodes.to_owned(),
+/// Capitalises a text about nodes for the start of a sentence, unless it begins with a name.
+pub fn sentence(text: &str) -> String {
+    let mut text = text.to_owned();
+    let first = text.split(' ').next();
+    if matches!(first, Some("no" | "node" | "nodes" | "this" | "the")) {
+        text[..1].make_ascii_uppercase();
     }
+    text
 }
 
 #[cfg(test)]
@@ -92,6 +95,7 @@ mod tests {
         for (nodes, start) in [
             ("nodes 1 and 2", "Nodes 1 and 2"),
             ("no node", "No node"),
+            ("this node", "This node"),
             ("node1 and north", "node1 and north"),
         ] {
             assert_eq!(sentence(nodes), start);

@@ -1,7 +1,7 @@
 //! The problems that the server observes in a cluster, and their wording.
 
 use super::entry::Course::{self, Ended, Lasting, Unstable};
-use super::grammar::{Predicate, has, is, keeps, node_list, opening, plain};
+use super::grammar::{Predicate, has, is, keeps, node_list, plain};
 use super::message::{NO_REBOOT, Wording, after_shutdown, in_state};
 use super::peers::{SHUTDOWN, STOPPED_AND_LEFT};
 use super::tracker::Tracker;
@@ -14,6 +14,7 @@ use crate::judgement::{
     COPY_FIX, ClusterDiagnosis, Condition, REJECTION_FIX, apart_fix, both_sides, cluster_condition,
     lost_cluster_fix, stopped_cluster_fix,
 };
+use libqdevice::base::phrases::sentence;
 use libqdevice::base::{ClusterName, NodeId, NodeName, NodeNames, Time};
 use libqdevice::report::{ClusterReport, HealthLevel, NodeReport};
 
@@ -305,7 +306,7 @@ impl Wording for ClusterView<'_> {
                 format!("The cluster has quorum, but can lose it if {who} fails")
             }
             // The node may have other arbiters.
-            (1, 2) => opening(format!(
+            (1, 2) => sentence(&format!(
                 "{who} has quorum, but can lose it if another host fails"
             )),
             _ => format!(

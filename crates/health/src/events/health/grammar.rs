@@ -1,14 +1,13 @@
 //! The parts from which the sentences of an alarm are built.
 
+use libqdevice::base::phrases::joined;
 use libqdevice::base::{NodeId, NodeNames};
 
 /// Joins subjects with "and". A long list is cut, so that it fits into the subject line of a mail.
 pub(super) fn list(subjects: &[String]) -> String {
     match subjects {
-        [] => String::new(),
-        [only] => only.clone(),
         [first, second, _, _, ..] => format!("{first}, {second} and {} others", subjects.len() - 2),
-        [some @ .., last] => format!("{} and {last}", some.join(", ")),
+        _ => joined(subjects),
     }
 }
 
@@ -89,12 +88,4 @@ impl Predicate {
             None => summary,
         }
     }
-}
-
-/// Capitalises a text for the start of a sentence, unless it begins with the name of a node.
-pub(super) fn opening(mut text: String) -> String {
-    if matches!(text.split(' ').next(), Some("node" | "this" | "the")) {
-        text[..1].make_ascii_uppercase();
-    }
-    text
 }

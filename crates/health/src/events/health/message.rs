@@ -1,7 +1,7 @@
 //! Turns an announcement into an event that says what happened, what it means now, and what to do.
 
 use super::entry::Course;
-use super::grammar::{Predicate, is, keeps, list, opening};
+use super::grammar::{Predicate, is, keeps, list};
 use super::recurrence::STAY;
 use super::tracker::Announcement;
 use crate::Problem;
@@ -9,6 +9,7 @@ use crate::checks::Finding;
 use crate::events::{Alarm, Event, EventKind};
 use crate::fix::by_hand;
 use crate::judgement::Condition;
+use libqdevice::base::phrases::sentence;
 use libqdevice::base::{Change, is_unprintable};
 use libqdevice::report::{Code, HealthLevel, HealthState};
 
@@ -148,7 +149,7 @@ fn describe(
     } = announcement;
     let unchanged = statements(open.iter().filter(|one| !news.contains(one)), wording);
     let news = statements(news, wording);
-    let mut sentences: Vec<String> = news.iter().map(|one| opening(one.text())).collect();
+    let mut sentences: Vec<String> = news.iter().map(|one| sentence(&one.text())).collect();
     let minutes = hold.0 / 60_000;
     if open.is_empty() && *hold >= STAY {
         sentences.push(format!("The problem cleared {minutes} minutes ago, but this message was held back in case it returned"));
@@ -196,7 +197,7 @@ pub(super) fn unstable_finding(
     let statements = statements(problems, wording);
     let fix = by_hand(statements.first()?.advice(wording))
         .or("This warning clears after four minutes without a failure");
-    let sentences: Vec<String> = statements.iter().map(|one| opening(one.text())).collect();
+    let sentences: Vec<String> = statements.iter().map(|one| sentence(&one.text())).collect();
     Some(Finding::warning(Code::Unstable, sentences.join(". "), fix))
 }
 

@@ -2,7 +2,7 @@
 //! alarm.
 
 use super::entry::Course::{self, Ended, Lasting, Unstable};
-use super::grammar::{Predicate, has, is, keeps, node_list, opening, plain};
+use super::grammar::{Predicate, has, is, keeps, node_list, plain};
 use super::message::{NO_REBOOT, Wording, after_shutdown, in_state};
 use super::peers::{Peers, STOPPED_AND_LEFT};
 use super::tracker::Tracker;
@@ -13,6 +13,7 @@ use crate::Problem::{
 };
 use crate::judgement::ExclusionAdvice as _;
 use crate::judgement::{BROKEN_LINK_FIX, Condition, Diagnosis, apart_fix, node_condition};
+use libqdevice::base::phrases::sentence;
 use libqdevice::base::{Millis, NodeId, NodeState, ServerLoss, Time, Vote};
 use libqdevice::report::{BackingServer, DeviceReport, Exclusion, HealthState, QuorumNode};
 use std::collections::BTreeMap;
@@ -350,7 +351,7 @@ impl Wording for NodeView<'_> {
                 format!("{stops}, and it cannot tell whether they are running on {absent}")
             };
         }
-        let this_node = opening(own);
+        let this_node = sentence(&own);
         if self.is_quorum_outdated() || report.ring_stalled {
             return format!("{this_node} cannot tell yet whether it will keep its quorum");
         }
