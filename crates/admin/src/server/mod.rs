@@ -14,6 +14,7 @@ mod host_files;
 mod joined;
 pub(crate) mod known_clusters;
 mod last_backup;
+mod listener;
 pub(crate) mod merge;
 mod new_file;
 pub(crate) mod options;

@@ -1,7 +1,7 @@
 //! The options of corosync-qnetd, as far as the commands on its host depend on them. No other code
 //! of the commands interprets them.
 
-use crate::server::token_address::Listener;
+use crate::server::listener::Listener;
 use crate::shared::failure::Failure;
 use libqdevice::server::{QnetdSettings, StoredRegistry};
 use qdevice_pki::certs::parse_host;

@@ -3,8 +3,9 @@
 use crate::server::authorities::enrolling_authority;
 use crate::server::database_dir::{owner_of, server_dir};
 use crate::server::joined::JoinedDir;
+use crate::server::listener::Listener;
 use crate::server::site::ArbiterSite;
-use crate::server::token_address::{Listener, TokenAddress};
+use crate::server::token_address::TokenAddress;
 use crate::shared::failure::Failure;
 use crate::shared::files::lock;
 use crate::shared::inventory::{Entry, Status, date, mark_revoked, of_cluster};

@@ -1,13 +1,11 @@
 //! Chooses the address in a token, and finds reasons why a node may not reach it.
 
 mod lifetime;
-mod listener;
 mod own;
 mod remembered;
 
-pub(crate) use listener::Listener;
-
 use crate::server::joined::JoinedDir;
+use crate::server::listener::Listener;
 use crate::shared::failure::Failure;
 use libqdevice::base::host_text;
 use qdevice_pki::certs::CertError;

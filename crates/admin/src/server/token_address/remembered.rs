@@ -2,8 +2,8 @@
 //!
 //! A backup leaves them out, because another arbiter that starts from it has another address.
 
-use super::listener::is_loopback;
 use crate::server::joined::JoinedDir;
+use crate::server::listener::is_loopback;
 use libqdevice::base::parse_stored;
 use qdevice_pki::certs::CertError;
 use qdevice_system::address::is_own_address;
