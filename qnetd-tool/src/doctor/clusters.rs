@@ -11,10 +11,15 @@ use qdevice_health::judgement::{
     ClusterDiagnosis, RENAME_CLUSTER, apart_fix, copy_finding, rename_otherwise, same_on_all_nodes,
 };
 use qdevice_system::address::unmapped;
+use qdevice_system::supervisor::Supervisor;
 use std::collections::BTreeMap;
 
 /// Finds wrong cluster names, nodes that keep reconnecting, and clients that cannot connect.
-pub(super) fn check(server: &ServerReport, clusters: &[ClusterReport]) -> Vec<Finding> {
+pub(super) fn check(
+    server: &ServerReport,
+    clusters: &[ClusterReport],
+    supervisor: Supervisor,
+) -> Vec<Finding> {
     let nodes: usize = clusters.iter().map(|cluster| cluster.nodes.len()).sum();
     let mut findings = vec![Finding::ok(format!(
         "Connected clusters: {}, nodes: {nodes}",
@@ -32,7 +37,7 @@ pub(super) fn check(server: &ServerReport, clusters: &[ClusterReport]) -> Vec<Fi
     }
     let failures = server.failures.iter();
     let current = failures.filter(|failure| is_current(failure, server.heading.at_ms, clusters));
-    findings.extend(current.map(rejected));
+    findings.extend(current.map(|failure| rejected(failure, supervisor)));
     findings
 }
 
@@ -254,7 +259,7 @@ fn is_current(failure: &Failure, now: Moment, clusters: &[ClusterReport]) -> boo
     !is_connected && now.0.saturating_sub(failure.at_ms.0) < max_age
 }
 
-fn rejected(failure: &Failure) -> Finding {
+fn rejected(failure: &Failure, supervisor: Supervisor) -> Finding {
     let cluster = failure
         .cluster
         .as_ref()
@@ -294,7 +299,7 @@ fn rejected(failure: &Failure) -> Finding {
         ),
         "too-many-clients" => (
             Code::ClientRejected,
-            by_hand(with_options("raise the client limit (-m)")),
+            by_hand(with_options(supervisor, "raise the client limit (-m)")),
         ),
         _ => (
             Code::ClientRejected,
@@ -338,7 +343,7 @@ mod tests {
     fn found(change: impl FnOnce(&mut ServerReport, &mut Vec<ClusterReport>)) -> String {
         let (mut server, mut clusters) = (fixture::server(), fixture::list().clusters);
         change(&mut server, &mut clusters);
-        let mut findings = check(&server, &clusters);
+        let mut findings = check(&server, &clusters, Supervisor::Systemd);
         for cluster in &clusters {
             findings.extend(problems(cluster, &Verdict::of(cluster, |_| false)));
         }

@@ -17,7 +17,11 @@ use std::net::{Ipv4Addr, TcpListener};
 pub(crate) const DAEMON: &str = "corosync-qnetd";
 
 /// Checks that the daemon runs and listens on an address that nodes can reach.
-pub(super) fn check_daemon(status: &Result<ServerReport, Failed>, port: u16) -> Finding {
+pub(super) fn check_daemon(
+    status: &Result<ServerReport, Failed>,
+    port: u16,
+    supervisor: Supervisor,
+) -> Finding {
     match status {
         // Connected nodes would show that a forwarder or a tunnel leads there.
         Ok(status) if listens_on_loopback(status) && status.clusters == 0 => Finding::error(
@@ -26,7 +30,7 @@ pub(super) fn check_daemon(status: &Result<ServerReport, Failed>, port: u16) -> 
                 "No node is connected, and corosync-qnetd is listening on {}, which other hosts cannot reach without port forwarding",
                 address::shown(&status.listen)
             ),
-            by_hand(with_options("remove the -l option")),
+            by_hand(with_options(supervisor, "remove the -l option")),
         ),
         Ok(status) => Finding::ok(format!(
             "corosync-qnetd is running and listening on {}",
@@ -37,7 +41,7 @@ pub(super) fn check_daemon(status: &Result<ServerReport, Failed>, port: u16) -> 
             format!("corosync-qnetd is not running, and another program is using its port {port}"),
             by_hand(format!(
                 "run ss -Hltnp sport = :{port} to find that program, and stop it. Then {}",
-                Supervisor::find().advice("start", DAEMON)
+                supervisor.advice("start", DAEMON)
             )),
         ),
         Err(fault) => without_report(DAEMON, fault),
@@ -51,13 +55,13 @@ pub(super) fn check_handover(site: &ArbiterSite) -> Option<Finding> {
             Code::EarlyHandover,
             "The arbiter is running with -S vote_handover=c, so both halves of a split cluster can be quorate for several \
              seconds. This is only safe with fencing",
-            by_hand(format!("when all nodes are connected, {}", with_options("remove vote_handover=c"))),
+            by_hand(format!("when all nodes are connected, {}", with_options(site.supervisor, "remove vote_handover=c"))),
         )
     })
 }
 
 /// Finds a server that its service cannot start, or runs now but not after a reboot.
-pub(super) fn check_boot() -> Option<Finding> {
+pub(super) fn check_boot(supervisor: Supervisor) -> Option<Finding> {
     if QNETD.is_masked() {
         return Some(Finding::error(
             Code::NotEnabled,
@@ -73,25 +77,25 @@ pub(super) fn check_boot() -> Option<Finding> {
         Finding::warning(
             Code::NotEnabled,
             format!("{DAEMON} is not enabled at boot, so its clusters will have no arbiter after this machine reboots"),
-            by_hand(Supervisor::find().advice("enable", DAEMON)),
+            by_hand(supervisor.advice("enable", DAEMON)),
         )
     })
 }
 
 /// Checks that the connected clusters are protected by their certificates.
-pub(super) fn check_tls(status: &ServerReport) -> Finding {
+pub(super) fn check_tls(status: &ServerReport, supervisor: Supervisor) -> Finding {
     if status.tls == TlsSupport::Unsupported {
         return Finding::warning(
             Code::TlsOff,
             "The arbiter is running with -s off, so anyone on the network path can tamper with votes",
             by_hand(format!(
                 "run corosync-qnetd-certutil -i if there is no certificate database yet. Next, {}. Finally, {ENROL}",
-                with_options("set the option -s on")
+                with_options(supervisor, "set the option -s on")
             )),
         );
     }
     if !status.client_certificate_required {
-        let change = with_options("set the option -c on");
+        let change = with_options(supervisor, "set the option -c on");
         return Finding::warning(
             Code::TlsOptional,
             "The arbiter is running with -c off, so anyone who can reach its port can connect as a node of any cluster",
@@ -126,9 +130,9 @@ const ENROL: &str =
     "run corosync-qnetd-tool token CLUSTER --add, then run the printed command on every node";
 
 /// Returns the instruction for a change of the daemon's options, such as `remove the option -l`.
-pub(super) fn with_options(change: &str) -> String {
-    match Supervisor::find() {
-        supervisor if supervisor.is_unknown(DAEMON) => {
+pub(super) fn with_options(supervisor: Supervisor, change: &str) -> String {
+    match supervisor {
+        _ if supervisor.is_unknown(DAEMON) => {
             format!("{change} in the options with which {DAEMON} is started, then restart it")
         }
         Supervisor::Systemd => format!(
@@ -165,7 +169,7 @@ mod tests {
         let listener = TcpListener::bind("0.0.0.0:0").unwrap();
         let port = listener.local_addr().unwrap().port();
         let down = Err(Failed::Connect(ErrorKind::NotFound.into()));
-        let finding = check_daemon(&down, port);
+        let finding = check_daemon(&down, port, Supervisor::find());
         assert_eq!(finding.code, Code::PortInUse);
         let program = std::env::current_exe().unwrap();
         let name = program.file_name().unwrap().to_str().unwrap().get(..15);
@@ -173,7 +177,7 @@ mod tests {
         assert!(output.contains(name.unwrap()), "{output}");
         // Port 0 is always free. The listener's port is not, because a child of another test may
         // have inherited it.
-        let remedy = check_daemon(&down, 0).remedy.unwrap();
+        let remedy = check_daemon(&down, 0, Supervisor::find()).remedy.unwrap();
         assert!(remedy.contains("start corosync-qnetd "), "{remedy}");
     }
 
@@ -189,12 +193,19 @@ mod tests {
         let remedies = || {
             let down = Err(Failed::Connect(ErrorKind::NotFound.into()));
             let broken = Err(Failed::Connect(ErrorKind::TimedOut.into()));
-            let open = check_tls(&ServerReport {
-                client_certificate_required: false,
-                ..crate::fixture::server()
-            });
-            [check_daemon(&down, 0), check_daemon(&broken, 0), open]
-                .map(|finding| finding.remedy.unwrap())
+            let open = check_tls(
+                &ServerReport {
+                    client_certificate_required: false,
+                    ..crate::fixture::server()
+                },
+                Supervisor::find(),
+            );
+            [
+                check_daemon(&down, 0, Supervisor::find()),
+                check_daemon(&broken, 0, Supervisor::find()),
+                open,
+            ]
+            .map(|finding| finding.remedy.unwrap())
         };
         let needs_systemd = |text: &str| text.contains("systemctl") || text.contains("journalctl");
         empty(&["/run"]);
@@ -219,7 +230,7 @@ mod tests {
             listen.clone_into(&mut status.listen);
             for (clusters, severity) in [(0, severity), (1, Severity::Ok)] {
                 status.clusters = clusters;
-                let finding = check_daemon(&Ok(status.clone()), 0);
+                let finding = check_daemon(&Ok(status.clone()), 0, Supervisor::Systemd);
                 assert_eq!(finding.severity, severity, "{listen} {clusters}");
             }
         }
@@ -229,7 +240,11 @@ mod tests {
     fn closed_socket_is_not_a_stopped_daemon() {
         let listener = TcpListener::bind("0.0.0.0:0").unwrap();
         let closed = Err(Failed::Connect(ErrorKind::PermissionDenied.into()));
-        let finding = check_daemon(&closed, listener.local_addr().unwrap().port());
+        let finding = check_daemon(
+            &closed,
+            listener.local_addr().unwrap().port(),
+            Supervisor::Systemd,
+        );
         assert_eq!(finding.code, Code::NoPermission);
     }
 
@@ -237,16 +252,19 @@ mod tests {
     fn default_options_warn_only_of_plain_nodes() {
         let mut status = crate::fixture::server();
         assert_eq!(status.tls, TlsSupport::Supported);
-        assert_eq!(check_tls(&status).code, Code::TlsOptional);
+        assert_eq!(
+            check_tls(&status, Supervisor::Systemd).code,
+            Code::TlsOptional
+        );
         status.clients.plain = 0;
-        assert_eq!(check_tls(&status).remedy, None);
+        assert_eq!(check_tls(&status, Supervisor::Systemd).remedy, None);
     }
 
     #[test]
     fn fix_for_c_off_does_not_lock_out_nodes() {
         let mut status = crate::fixture::server();
         status.client_certificate_required = false;
-        let remedy = |status: &ServerReport| check_tls(status).remedy.unwrap();
+        let remedy = |status: &ServerReport| check_tls(status, Supervisor::Systemd).remedy.unwrap();
         status.clients.encrypted = 2;
         assert!(remedy(&status).starts_with("first give every node a certificate"));
         status.clients.encrypted = 0;

@@ -14,7 +14,11 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 
 /// Checks that the daemon's user, and nobody else, can read the private keys.
-pub(super) fn check_access(database: &Path, user: (u32, u32)) -> Option<Finding> {
+pub(super) fn check_access(
+    supervisor: Supervisor,
+    database: &Path,
+    user: (u32, u32),
+) -> Option<Finding> {
     let shown = shell_word(&database.to_string_lossy());
     // A missing database is reported by the certificate program.
     let dir = fs::metadata(database).ok()?;
@@ -34,7 +38,7 @@ pub(super) fn check_access(database: &Path, user: (u32, u32)) -> Option<Finding>
                 "corosync-qnetd runs as user {}, which cannot read {shown}",
                 user.0
             ),
-            give_to(user, database),
+            give_to(supervisor, user, database),
         ));
     }
     for parent in database.ancestors().skip(1) {
@@ -46,7 +50,10 @@ pub(super) fn check_access(database: &Path, user: (u32, u32)) -> Option<Finding>
                     "corosync-qnetd runs as user {}, which has no access to {parent} and therefore cannot read {shown}",
                     user.0
                 ),
-                run_as_root(&format!("chmod o-rwx {shown} && chmod a+x {parent}")),
+                run_as_root(
+                    supervisor,
+                    &format!("chmod o-rwx {shown} && chmod a+x {parent}"),
+                ),
             ));
         }
     }
@@ -57,13 +64,17 @@ pub(super) fn check_access(database: &Path, user: (u32, u32)) -> Option<Finding>
     Some(Finding::warning(
         Code::KeysExposed,
         format!("Every user on this host can read the private keys in {shown}"),
-        run_as_root(&format!("chmod o-rwx {shown}")),
+        run_as_root(supervisor, &format!("chmod o-rwx {shown}")),
     ))
 }
 
 /// Checks that the daemon's user can answer the tokens. Unlike the keys, they cannot be shared with
 /// a group.
-pub(super) fn check_tokens(database: &Path, user: (u32, u32)) -> Option<Finding> {
+pub(super) fn check_tokens(
+    supervisor: Supervisor,
+    database: &Path,
+    user: (u32, u32),
+) -> Option<Finding> {
     let file = database.join(OpenTokens::FILE);
     let dir = file.parent()?;
     if dir.is_symlink() && matches!(dir.try_exists(), Ok(false)) {
@@ -92,7 +103,7 @@ pub(super) fn check_tokens(database: &Path, user: (u32, u32)) -> Option<Finding>
             "corosync-qnetd runs as user {}, which cannot use the tokens in {dir}, so no node can join",
             user.0
         ),
-        run_as_root(&format!("chown -R {} {database} {dir}", user.0)),
+        run_as_root(supervisor, &format!("chown -R {} {database} {dir}", user.0)),
     ))
 }
 
@@ -114,7 +125,7 @@ pub(super) fn check_read_only(dir: &Path, process: Option<i32>) -> Option<Findin
 const HARM: &str = "clusters may have to wait for their vote after the arbiter restarts";
 
 /// Checks that the daemon can save the votes for its next start.
-pub(super) fn check_state(dir: &Path, user: Option<(u32, u32)>) -> Finding {
+pub(super) fn check_state(supervisor: Supervisor, dir: &Path, user: Option<(u32, u32)>) -> Finding {
     let shown = shell_word(&dir.to_string_lossy());
     let checked = fs::metadata(dir).and_then(|found| Ok((found, statvfs(dir)?)));
     let (found, space) = match checked {
@@ -146,7 +157,7 @@ pub(super) fn check_state(dir: &Path, user: Option<(u32, u32)>) -> Finding {
                 "corosync-qnetd runs as user {}, which cannot save votes in {shown}: {HARM}",
                 user.0
             ),
-            give_to(user, dir),
+            give_to(supervisor, user, dir),
         ),
         Some(_) | None => Finding::ok(format!("Votes can be saved in {shown}")),
     }
@@ -154,14 +165,17 @@ pub(super) fn check_state(dir: &Path, user: Option<(u32, u32)>) -> Finding {
 
 /// Returns the fix that makes a user the owner of a directory. Without a slash behind a link, chown
 /// would change only the link.
-fn give_to((user, _): (u32, u32), dir: &Path) -> Fix {
+fn give_to(supervisor: Supervisor, (user, _): (u32, u32), dir: &Path) -> Fix {
     let slash = if dir.is_symlink() { "/" } else { "" };
     let dir = shell_word(&format!("{}{slash}", dir.display()));
-    run_as_root(&format!("chown -R {user} {dir} && chmod -R u+rwX {dir}"))
+    run_as_root(
+        supervisor,
+        &format!("chown -R {user} {dir} && chmod -R u+rwX {dir}"),
+    )
 }
 
-fn run_as_root(commands: &str) -> Fix {
-    by_hand(format!("run {}", Supervisor::find().as_root(commands)))
+fn run_as_root(supervisor: Supervisor, commands: &str) -> Fix {
+    by_hand(format!("run {}", supervisor.as_root(commands)))
 }
 
 /// Whether a user has the permissions for a file. `permissions` is a combination of [`READ`],
@@ -194,6 +208,7 @@ const MIN_FREE: u64 = 1 << 20;
 #[cfg(test)]
 mod tests {
     use super::*;
+    use Supervisor::Systemd;
     use bed::namespaces::IsolatedTest;
     use bed::script::apply;
     use libqdevice::report::Severity;
@@ -208,10 +223,10 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let (database, state) = (dir.path(), dir.path().join("state"));
         std::os::unix::fs::symlink(&state, database.join("joined")).unwrap();
-        let finding = check_tokens(database, USER).unwrap();
+        let finding = check_tokens(Systemd, database, USER).unwrap();
         assert!(finding.text.contains("cannot be listed"), "{finding:?}");
         fs::create_dir(&state).unwrap();
-        assert!(check_tokens(database, USER).is_none());
+        assert!(check_tokens(Systemd, database, USER).is_none());
     }
 
     #[test]
@@ -234,11 +249,11 @@ mod tests {
         )
         .unwrap();
         fs::set_permissions(dir.path(), fs::Permissions::from_mode(0o640)).unwrap();
-        let finding = check_access(dir.path(), USER).unwrap();
+        let finding = check_access(Systemd, dir.path(), USER).unwrap();
         assert_eq!(finding.code, Code::KeysUnreadable);
         apply(finding.remedy.as_deref());
         chown(dir.path().join("noise.txt"), Some(0), Some(0)).unwrap();
-        assert_eq!(check_access(dir.path(), USER), None);
+        assert_eq!(check_access(Systemd, dir.path(), USER), None);
     }
 
     #[test]
@@ -250,10 +265,13 @@ mod tests {
         let (state, link) = (dir.path().join("state"), dir.path().join("link"));
         fs::create_dir(&state).unwrap();
         std::os::unix::fs::symlink(&state, &link).unwrap();
-        let finding = check_state(&link, Some(USER));
+        let finding = check_state(Systemd, &link, Some(USER));
         assert_eq!(finding.code, Code::StateUnwritable);
         apply(finding.remedy.as_deref());
-        assert_eq!(check_state(&link, Some(USER)).severity, Severity::Ok);
+        assert_eq!(
+            check_state(Systemd, &link, Some(USER)).severity,
+            Severity::Ok
+        );
     }
 
     #[test]
@@ -262,14 +280,14 @@ mod tests {
             return;
         }
         let (database, state) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-        assert_eq!(check_tokens(database.path(), USER), None);
+        assert_eq!(check_tokens(Systemd, database.path(), USER), None);
         std::os::unix::fs::symlink(state.path(), database.path().join("joined")).unwrap();
         let file = database.path().join(OpenTokens::FILE);
         fs::write(&file, "").unwrap();
         fs::set_permissions(file, fs::Permissions::from_mode(0o600)).unwrap();
-        let finding = check_tokens(database.path(), USER).unwrap();
+        let finding = check_tokens(Systemd, database.path(), USER).unwrap();
         apply(finding.remedy.as_deref());
-        assert_eq!(check_tokens(database.path(), USER), None);
+        assert_eq!(check_tokens(Systemd, database.path(), USER), None);
     }
 
     #[test]
@@ -284,10 +302,10 @@ mod tests {
         .unwrap();
         let own = fs::metadata(dir.path()).unwrap();
         let user = (own.uid(), own.gid());
-        let finding = check_access(dir.path(), user).unwrap();
+        let finding = check_access(Systemd, dir.path(), user).unwrap();
         assert_eq!(finding.code, Code::KeysExposed);
         apply(finding.remedy.as_deref());
-        assert_eq!(check_access(dir.path(), user), None);
+        assert_eq!(check_access(Systemd, dir.path(), user), None);
     }
 
     #[test]
@@ -302,10 +320,13 @@ mod tests {
             |state: &Path| chown(state, Some(0), Some(0)).unwrap(),
         ] {
             break_it(&state);
-            let finding = check_state(&state, Some(USER));
+            let finding = check_state(Systemd, &state, Some(USER));
             assert_eq!(finding.code, Code::StateUnwritable);
             apply(finding.remedy.as_deref());
-            assert_eq!(check_state(&state, Some(USER)).severity, Severity::Ok);
+            assert_eq!(
+                check_state(Systemd, &state, Some(USER)).severity,
+                Severity::Ok
+            );
         }
     }
 
@@ -325,12 +346,18 @@ mod tests {
             .status();
         assert!(mounted.unwrap().success());
         let file = dir.path().join("file");
-        assert_eq!(check_state(dir.path(), None).severity, Severity::Ok);
+        assert_eq!(
+            check_state(Systemd, dir.path(), None).severity,
+            Severity::Ok
+        );
         fs::write(&file, vec![0; 3 << 19]).unwrap();
-        let finding = check_state(dir.path(), None);
+        let finding = check_state(Systemd, dir.path(), None);
         assert_eq!(finding.code, Code::DiskFull);
         fs::remove_file(&file).unwrap();
-        assert_eq!(check_state(dir.path(), None).severity, Severity::Ok);
+        assert_eq!(
+            check_state(Systemd, dir.path(), None).severity,
+            Severity::Ok
+        );
         assert_eq!(check_read_only(dir.path(), None), None);
         let remounted = Command::new("mount")
             .args(["-o", "remount,bind,ro"])
@@ -357,7 +384,12 @@ mod tests {
         fs::create_dir(&database).unwrap();
         chown(&database, Some(USER.0), None).unwrap();
         fs::set_permissions(parent.path(), fs::Permissions::from_mode(0o770)).unwrap();
-        apply(check_access(&database, USER).unwrap().remedy.as_deref());
-        assert_eq!(check_access(&database, USER), None);
+        apply(
+            check_access(Systemd, &database, USER)
+                .unwrap()
+                .remedy
+                .as_deref(),
+        );
+        assert_eq!(check_access(Systemd, &database, USER), None);
     }
 }

@@ -170,7 +170,10 @@ fn examine(
     checks: Checks,
 ) -> Vec<Finding> {
     let status = reply.as_ref().ok();
-    let boot = ask("the corosync-qnetd unit", daemon::check_boot);
+    let supervisor = site.supervisor;
+    let boot = ask("the corosync-qnetd unit", move || {
+        daemon::check_boot(supervisor)
+    });
     let copy = site.clone();
     let owners = ask("the certificate list", move || match checks {
         Checks::All => ServerCertificates::of(&copy).owners().ok(),
@@ -189,16 +192,17 @@ fn examine(
         DAEMON,
         daemon_options::qnetd::check_options,
     ));
-    findings.extend(status.map(check_tls));
+    findings.extend(status.map(|status| check_tls(status, supervisor)));
     for question in of_files.into_iter().chain(of_machine) {
         findings.extend(question.answer().unwrap_or_default());
     }
     // Another check reports an invalid port, and port 0 is never in use.
-    findings.push(check_daemon(reply, site.options.port().unwrap_or(0)));
+    let port = site.options.port().unwrap_or(0);
+    findings.push(check_daemon(reply, port, supervisor));
     // The check of the certificates reports a database that cannot be read.
     let owners = owners.answer().ok().flatten();
     if let Some(status) = status {
-        findings.extend(clusters::check(status, clusters));
+        findings.extend(clusters::check(status, clusters, supervisor));
         if let Some(owners) = owners {
             findings.extend(shared_keys::check(clusters, &owners));
         }
@@ -218,6 +222,7 @@ fn ask_files(
     let daemon = site.daemon();
     let running = daemon.user();
     let process = daemon.process();
+    let supervisor = site.supervisor;
     let mut questions = Vec::new();
     if status.is_none_or(|status| status.tls != TlsSupport::Unsupported) {
         let site = site.clone();
@@ -231,7 +236,7 @@ fn ask_files(
             let user = running.or_else(|| next_user(&database));
             vec![
                 files::check_read_only(&state, process)
-                    .unwrap_or_else(|| files::check_state(&state, user)),
+                    .unwrap_or_else(|| files::check_state(supervisor, &state, user)),
             ]
         }));
     }
@@ -257,10 +262,11 @@ fn next_user(database: &Path) -> Option<(u32, u32)> {
 }
 
 fn check_keys(site: &ArbiterSite, user: Option<(u32, u32)>, checks: Checks) -> Vec<Finding> {
+    let (supervisor, database) = (site.supervisor, &site.database);
     let mut findings =
-        Vec::from_iter(user.and_then(|user| files::check_access(&site.database, user)));
+        Vec::from_iter(user.and_then(|user| files::check_access(supervisor, database, user)));
     let is_unreadable = worst(&findings) == Severity::Error;
-    findings.extend(user.and_then(|user| files::check_tokens(&site.database, user)));
+    findings.extend(user.and_then(|user| files::check_tokens(supervisor, database, user)));
     findings.extend(check_certificates(site, checks));
     if is_unreadable {
         // This tool has read the database with other rights than the daemon has.
