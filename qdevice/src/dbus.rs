@@ -3,13 +3,13 @@
 //! The service makes no decisions. It reads the report of the daemon when somebody asks and after
 //! events. It passes requests to the hub.
 
-use crate::earlier_arbiters::check_lost;
 use crate::event_publisher::HubRequest;
 use libqdevice::base::{Quorate, Vote, VoteReason};
 use libqdevice::client::ClientConfig;
 use libqdevice::report::{ConnectionState, DeviceReport, ForcedState, HealthLevel, NoForce};
 use qdevice_health::events::{NO_VOTE, Record};
 use qdevice_health::judgement::{Health, judge};
+use qdevice_system::earlier_arbiters::{answering, check_lost};
 use qdevice_system::notify::Subscriber;
 use qdevice_system::notify::bus::{
     self, BusService, Call, Interface, Listeners, Object, Objects, ask, authorize, instance_id,
@@ -106,10 +106,11 @@ impl Qdevice {
         let refused = |why: NoForce| Error::Failed(why.to_string());
         let checked = ask(&self.requests, HubRequest::CheckForceQuorum).await?;
         let overruled = checked.map_err(refused)?;
-        let cluster = self.config.cluster_name.to_string();
-        check_lost(&overruled, self.config.port, &cluster)
-            .await
-            .map_err(Error::Failed)?;
+        let address = |host: &String| (host.clone(), self.config.port);
+        let alive = answering(&overruled, address, &self.config.cluster_name).await;
+        let alive: Vec<&str> = alive.into_iter().map(String::as_str).collect();
+        check_lost(&alive, overruled.len(), "the missing nodes")
+            .map_err(|problem| Error::Failed(problem.to_string()))?;
         let answer = ask(&self.requests, HubRequest::ForceQuorum).await?;
         answer.map_err(refused)
     }

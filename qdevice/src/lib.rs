@@ -6,8 +6,6 @@
 #[cfg(feature = "dbus")]
 mod dbus;
 mod debug;
-#[cfg(feature = "dbus")]
-mod earlier_arbiters;
 mod event_publisher;
 mod health_log;
 mod heuristics;

@@ -168,7 +168,7 @@ impl Plan {
 ///
 /// An open port would not prove enough: the kernel also accepts connections for a server that hangs
 /// or is overloaded.
-pub(crate) async fn replies(stream: TcpStream, preinit: Vec<u8>) -> bool {
+async fn replies(stream: TcpStream, preinit: Vec<u8>) -> bool {
     let mut framed = Framed::new(stream, SHORT);
     framed.queue(preinit);
     let reply = framed.next(Reading::FailFast).await;

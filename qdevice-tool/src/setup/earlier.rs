@@ -7,15 +7,17 @@ use super::plan::{check_lost, overruled};
 use super::wish::{Address, Host};
 use crate::site::{QDEVICE, resolve};
 use anyhow::Result;
-use libqdevice::base::{ClusterName, TlsSupport};
+use libqdevice::base::ClusterName;
 use libqdevice::client::{LastServers, QdeviceSettings};
 use libqdevice::report::DeviceReport;
-use qdevice_admin::{NodeCertificates, ServerFault};
+use qdevice_admin::NodeCertificates;
 use qdevice_cli::words;
 use qdevice_system::answer::Source;
 use qdevice_system::daemon_options::DaemonOptions;
+use qdevice_system::earlier_arbiters;
+use qdevice_system::runtime::run_to_end;
 use std::collections::{BTreeMap, BTreeSet};
-use std::{fs, slice, thread};
+use std::{fs, slice};
 
 /// The source of the vote after a command.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -61,24 +63,13 @@ pub(super) fn answering(
 ) -> BTreeSet<Address> {
     let by_name = |list: &Vec<Address>| overruled(list, new, Address::eq);
     let suspects: BTreeSet<Address> = lists.iter().flat_map(by_name).collect();
-    let replies = |one: &Address| {
-        let reply =
-            certificates.check_server(&one.host, one.port, cluster, TlsSupport::Unsupported, false);
-        !matches!(reply, Err(ServerFault::Unreachable(_)))
-    };
-    // Each lost arbiter can take seconds, while the services are down.
-    let mut alive = thread::scope(|scope| {
-        let ask = |one| (one, scope.spawn(move || replies(one)));
-        let trials: Vec<_> = suspects.iter().map(ask).collect();
-        let mut alive = BTreeSet::new();
-        for (one, trial) in trials {
-            // A trial that has panicked does not show a loss.
-            if trial.join().unwrap_or(true) {
-                alive.insert(one.clone());
-            }
-        }
-        alive
-    });
+    let address = |one: &Address| (one.host.clone(), one.port);
+    let mut alive: BTreeSet<Address> =
+        match run_to_end(earlier_arbiters::answering(&suspects, address, cluster)) {
+            Ok(alive) => alive.into_iter().cloned().collect(),
+            // Without a trial, nothing shows a loss.
+            Err(_) => suspects.clone(),
+        };
     if alive.is_empty() {
         return alive;
     }

@@ -5,7 +5,7 @@ use crate::node::identity::NewIdentity;
 use crate::node::probe::{Outcome, Target, probe};
 use crate::shared::env::Env;
 use crate::shared::failure::Failure;
-use crate::shared::join_link::{Link, SignMe, Signed, Terms, Welcome, run_to_end};
+use crate::shared::join_link::{Link, SignMe, Signed, Terms, Welcome};
 use crate::shared::key_choice::KeyChoice;
 use hex::FromHex;
 use libqdevice::base::{ClusterName, Millis, host_text, shell_word};
@@ -18,6 +18,7 @@ use qdevice_pki::certs::{
 };
 use qdevice_pki::tls::Connector;
 use qdevice_system::address::Family;
+use qdevice_system::runtime::run_to_end;
 use qdevice_system::{clock, firewall, host_name};
 use std::io;
 use std::net::SocketAddr;

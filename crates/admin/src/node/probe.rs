@@ -5,12 +5,12 @@
 //! with an error, because INIT is missing.
 //! Otherwise it closes the connection.
 
-use crate::shared::join_link::run_to_end;
 use libqdevice::base::{ClusterName, NodeId, RingId, TlsMismatch, TlsSupport};
 use libqdevice::wire::{Echo, Init, InitReply, Message, MsgType, Plain, PreInit, PreInitReply};
 use qdevice_pki::tls::{Connector, Misdated, TlsFault, Transport};
 use qdevice_system::framed::{Framed, LinkError, Reading};
 use qdevice_system::os_error;
+use qdevice_system::runtime::run_to_end;
 use std::net::SocketAddr;
 use std::time::Duration;
 use tokio::net::TcpStream;

@@ -10,7 +10,7 @@ use crate::server::terms;
 use crate::shared::failure::Failure;
 use crate::shared::files::Owner;
 use crate::shared::inventory::{certificates, must_not_be_revoked_in};
-use crate::shared::join_link::{Link, SignMe, Signed, Welcome, run_to_end};
+use crate::shared::join_link::{Link, SignMe, Signed, Welcome};
 use jiff::Timestamp;
 use libqdevice::wire::Hello;
 use openssl::ssl::{Ssl, SslContext, SslMethod, SslOptions, SslVersion};
@@ -19,6 +19,7 @@ use qdevice_pki::certs::{
     CertError, Filter, JoinResult, LockedDir, Offer, Offered, OpenToken, OpenTokens, Request,
     SERVER_NICKNAME, Side, TokenFault, TokenKey, random,
 };
+use qdevice_system::runtime::run_to_end;
 use std::ffi::OsString;
 use std::io::{self, Write as _};
 use std::os::fd::AsFd as _;

@@ -11,7 +11,6 @@ use std::io;
 use std::time::Duration;
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::TcpStream;
-use tokio::runtime::Builder;
 use tokio::time::timeout;
 use tokio_openssl::SslStream;
 
@@ -134,12 +133,3 @@ const MAX_LINE: u64 = 16 * 1024;
 
 /// Maximum time to send or receive a line.
 const LINE_TIMEOUT: Duration = Duration::from_secs(10);
-
-/// Runs the steps of a connection on this thread.
-pub(crate) fn run_to_end<T>(steps: impl Future<Output = T>) -> io::Result<T> {
-    let runtime = Builder::new_current_thread().enable_all().build()?;
-    let outcome = runtime.block_on(steps);
-    // Does not wait for a thread that is blocked by an unresponsive name server.
-    runtime.shutdown_background();
-    Ok(outcome)
-}

@@ -11,8 +11,10 @@ use crate::site::{Node, arbiters_of};
 use anyhow::Result;
 use libqdevice::client::ClientConfig;
 use qdevice_admin::Enrolment;
-use qdevice_health::fix::{self, Fix, by_hand};
+use qdevice_health::fix::{self, Fix};
 use qdevice_system::corosync_conf::CorosyncConf;
+use qdevice_system::earlier_arbiters;
+use qdevice_system::problem::Problem;
 
 /// Returns each list of arbiters that an absent node may count. The first one counts on this node.
 pub(in crate::setup) fn earlier_lists(node: Node<'_>) -> Vec<Vec<Address>> {
@@ -60,21 +62,11 @@ pub(in crate::setup) fn check_lost(
 ) -> Result<()> {
     let answering = list.iter().filter(|one| answers(one));
     let hosts: Vec<&str> = answering.map(|one| &*one.host).collect();
-    if hosts.len() * 2 <= list.len() {
-        return Ok(());
-    }
-    refuse_beside(&hosts.join(", "), absent)
+    earlier_arbiters::check_lost(&hosts, list.len(), absent).or_else(refuse_with)
 }
 
-fn refuse_beside(hosts: &str, absent: &str) -> Result<()> {
-    refuse(
-        format!(
-            "The previous arbiter is still responding at {hosts}, and can give its vote to {absent}. Both halves could then be quorate"
-        ),
-        by_hand("stop corosync-qnetd there, and leave it off").or(format!(
-            "If you start {absent}, or repair the network, the nodes can switch arbiters together"
-        )),
-    )
+fn refuse_with(problem: Problem) -> Result<()> {
+    refuse(problem.reason, problem.fix)
 }
 
 impl Plan {
@@ -106,7 +98,7 @@ impl Plan {
             let is_replaced = daemon.has_agreement || report.link.has_lease == Some(false);
             if gives_up_ca || is_replaced && !has_same_hosts(counted, &new) {
                 let hosts: Vec<&str> = counted.iter().map(|one| &*one.host).collect();
-                return refuse_beside(&hosts.join(", "), &absent);
+                return refuse_with(earlier_arbiters::still_responding(&hosts, &absent));
             }
         }
         for list in &lists {
