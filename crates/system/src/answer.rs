@@ -55,9 +55,7 @@ pub enum Failed {
     Late,
     #[error("{0}")]
     Refused(String),
-    #[error(
-        "This daemon does not support JSON, because it is either the C version or older than this tool"
-    )]
+    #[error("This daemon does not support JSON, because it is the C version")]
     NoJson,
     /// The request needs a cluster name, because not exactly one of these clusters is connected.
     #[error("{}", no_cluster(&choice(.0)))]

@@ -14,8 +14,8 @@ pub struct Arbiter {
     /// The server's identity. If the identity is unknown, any server with this host name is
     /// accepted.
     ///
-    /// The identity is unknown until a node has reached the server. Older releases also stored
-    /// anonymous servers as unknown.
+    /// The identity is unknown until a node has reached the server. A stored agreement can also
+    /// have an anonymous server as unknown.
     #[serde(default, skip_serializing_if = "ServerIdentity::is_unknown")]
     pub id: ServerIdentity,
 }
@@ -70,9 +70,7 @@ pub struct Announcement {
     /// device's vote or its corosync is restarted.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub waits_for_all: bool,
-    /// The node's cluster name. Empty if the node runs an older release, which does not send the
-    /// name.
-    #[serde(default)]
+    /// The node's cluster name.
     pub cluster: String,
     /// Random numbers that identify the server processes to which the node is connected. The
     /// numbers are only sent while another node may be using different servers or a different
@@ -88,7 +86,6 @@ pub struct Announcement {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_joining: bool,
     /// Whether `processes` is still incomplete, in which case a joining node must keep waiting.
-    /// Defaults to `false`, because older releases do not send this field.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub lacks_processes: bool,
 }
@@ -168,7 +165,7 @@ impl Announcement {
 
     /// Whether the node has announced a cluster name other than `cluster`.
     pub fn has_other_name(&self, cluster: &str) -> bool {
-        !self.cluster.is_empty() && self.cluster != cluster
+        self.cluster != cluster
     }
 
     /// Whether the two nodes reach different servers under the same host name.
@@ -211,9 +208,6 @@ fn includes(set: &BTreeSet<Arbiter>, part: &BTreeSet<Arbiter>) -> bool {
 }
 
 /// Whether two strings are the same host name or address, ignoring case and a trailing dot.
-///
-/// Announcements and agreements preserve the original spelling, because older releases compare the
-/// strings exactly.
 pub fn is_same_host(first: &str, second: &str) -> bool {
     // This runs on every event, so avoid parsing in the common cases.
     if first == second {

@@ -49,8 +49,7 @@ impl DaemonOptions {
     /// Returns the options of the running daemon. If it does not run, returns those with which its
     /// unit starts it.
     ///
-    /// Reads the command line of the process, so it also works with older daemons and the C
-    /// programs.
+    /// Reads the command line of the process, so it also works with the C programs.
     pub fn of(daemon: Source<'_>, name: &'static str) -> Self {
         match daemon.process().and_then(|id| command_line(id, name)) {
             Some(words) => Self::parse(words),

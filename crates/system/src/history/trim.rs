@@ -69,8 +69,8 @@ fn mark(newest: &Head<'_>, origin: Origin) -> serde_json::Value {
 
 /// Returns the lines of each group, oldest first.
 fn groups(file: &File) -> io::Result<BTreeMap<Group, Vec<Line>>> {
-    // The nodes of a cluster are all verified or all unverified, so the latest connection tells the
-    // origin of an event. Before the first one in the file, that one does.
+    // Most events do not say which client caused them, so they are attributed to the latest
+    // connection of their cluster. Those before the first connection are attributed to that one.
     let mut origins = BTreeMap::new();
     line::read_file(file, |head, _| {
         if let (Some(cluster), Some(protection)) = (&head.cluster, head.protection) {

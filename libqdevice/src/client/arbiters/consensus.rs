@@ -30,8 +30,7 @@ pub(in crate::client) struct Consensus {
     own: Announcement,
     /// Latest announcements of the other nodes.
     heard: BTreeMap<NodeId, Announcement>,
-    /// Connected nodes that do not support the agreement, because they run the C program or an
-    /// older release.
+    /// Connected nodes that do not support the agreement, because they run the C program.
     silent: BTreeSet<NodeId>,
     /// Last known heartbeat intervals of the other nodes.
     heartbeats: BTreeMap<NodeId, Millis>,
@@ -484,8 +483,7 @@ fn is_new(wanted: &BTreeSet<Arbiter>, agreed: &BTreeSet<Arbiter>) -> bool {
 /// Returns the arbiters that all nodes have in their corosync.conf, or `None` if their lists
 /// differ.
 ///
-/// An arbiter's identity is included as soon as any node announces it. Requiring it from all nodes
-/// would not work, because older releases never announce that a server is anonymous.
+/// An arbiter's identity is included as soon as any node announces it.
 fn wanted_by(all: &[&Announcement]) -> Option<BTreeSet<Arbiter>> {
     if !all
         .iter()
@@ -493,8 +491,6 @@ fn wanted_by(all: &[&Announcement]) -> Option<BTreeSet<Arbiter>> {
     {
         return None;
     }
-    // Use another node's spelling of the names, in case it runs an older release that compares them
-    // exactly.
     let wanted = &all.first()?.wanted;
     Some(
         wanted
@@ -674,7 +670,6 @@ mod tests {
         }
     }
 
-    /// A node of an earlier release would not recognise its arbiter in another spelling.
     #[test]
     fn agreement_keeps_its_spelling() {
         let mut cluster = Cluster::new(&[&["Q."], &["Q."]], &[]);

@@ -190,7 +190,7 @@ impl Peers<'_> {
         let own = self.own();
         let consensus = self.agreeing.consensus();
         let Some(other) = self.announcement(node) else {
-            // Only our server can report a node that runs the C program or an early release.
+            // Only our server can report a node that runs the C program.
             // Absence from the process group is not enough to identify one, because during a split
             // our own nodes leave the group before they leave the ring.
             let is_outside_group = consensus.is_in_group(self.local.config.node)

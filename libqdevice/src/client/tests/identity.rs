@@ -109,7 +109,6 @@ fn nodes_agree_on_server_without_identity() {
     assert!(casts(&node));
 }
 
-/// A node of an earlier release announces no identity for a C server.
 #[test]
 fn identity_that_one_node_knows_is_agreed() {
     let mut node = with_tls();

@@ -72,7 +72,7 @@ fn waits_until_other_node_has_the_agreement() {
     assert_eq!(
         after(both, |two| two.processes.clear()),
         None,
-        "an earlier release"
+        "a C server has no process number"
     );
     let full_disk =
         |two: &mut Announcement| (two.agreement, two.cannot_store) = (Agreement::default(), true);

@@ -143,7 +143,7 @@ fn same_ring_does_not_wait() {
     assert_eq!(announced(&bench.handle(GONE)), ACK_2);
 }
 
-/// Neither a C node nor a node of an earlier release announces its end.
+/// A C node does not announce its end.
 #[test]
 fn survivor_does_not_wait_for_dead_node() {
     for first in [init(1), leased(1)] {

@@ -19,8 +19,8 @@ pub struct VoteExpiry {
     earlier: Option<Time>,
     /// Time that the client's corosync needs to start a new ring.
     ///
-    /// This is `None` for C nodes and older releases. These clients do not announce their exit
-    /// either, so the field also tells the server whether to expect an exit notice.
+    /// This is `None` for C nodes. They do not announce their exit either, so the field also tells
+    /// the server whether to expect an exit notice.
     ring_time: Option<Millis>,
     /// Whether the client's ring has other members, in which case the ring can lose its token.
     ///

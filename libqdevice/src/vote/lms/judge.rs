@@ -239,9 +239,8 @@ impl LastMan {
 ///
 /// That node must not wait for the vote in its next ring. It could later keep that vote without a
 /// lease, while the other member ends its wait for all nodes.
-/// [`Proof`](crate::client::guard::Proof) rules that out by itself, except on a node of 4.0.0-rc.5
-/// or older, and on one whose clock has stood still. A member that has no use for the vote has not
-/// served, and keeps waiting.
+/// [`Proof`](crate::client::guard::Proof) rules that out by itself, except on a node whose clock
+/// has stood still. A member that has no use for the vote has not served, and keeps waiting.
 fn is_left_behind(access: &Access<'_>) -> bool {
     let guard = access.guard();
     let node = access.view().subject();

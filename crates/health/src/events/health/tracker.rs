@@ -54,14 +54,14 @@ pub(super) struct Announcement {
 pub(super) struct StoredProblems {
     level: HealthLevel,
     problems: Vec<(Problem, Course)>,
-    /// Further open problems, in the files of 4.0.0-rc.8 to rc.10.
+    /// Further open problems, which some stored files list separately.
     #[serde(default, skip_serializing)]
     newer_problems: Vec<(Problem, Course)>,
     /// The open problems that a clean stop has caused.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     planned: Vec<Problem>,
     /// The failures in a row. They are stored because a node that keeps losing its quorum is fenced
-    /// each time. 4.0.0-rc.9 has used the name `history` for other contents, which are ignored.
+    /// each time. Do not rename this to `history`, which has other contents in some stored files.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     in_a_row: Vec<(Problem, u8)>,
 }

@@ -111,8 +111,7 @@ pub struct StoredAlarms<T> {
     /// Id of the boot in which the daemon has written the file.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub boot: Option<String>,
-    /// 4.0.0-rc.8 has used the name `mail`, and would reject the whole file after a rollback if it
-    /// found these contents there.
+    /// Some stored files have these contents under the name `mail`.
     #[serde(default, alias = "mail")]
     outbox: Contents,
 }

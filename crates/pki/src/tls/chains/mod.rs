@@ -409,7 +409,7 @@ async fn revocation_applies_to_replaced_acceptor() {
     assert_eq!(later.acceptor.revoked_in_use().unwrap().len(), 0);
 }
 
-/// Earlier releases advised to undo a revocation by deleting only the first of its two lines.
+/// An administrator has undone a revocation by deleting only the first of its two lines.
 #[tokio::test]
 async fn leftover_twin_line_revokes_only_the_twin() {
     let root = authority("root").self_signed();
