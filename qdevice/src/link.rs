@@ -326,6 +326,8 @@ async fn other_way(probe: Option<&mut Probe>) -> Way {
 fn fault_of(error: &LinkError) -> LinkFault {
     match error {
         LinkError::Closed => LinkFault::Closed,
+        // Linux reports a reset in this way if the server has closed the connection before it.
+        LinkError::Write(error) if error.kind() == io::ErrorKind::BrokenPipe => LinkFault::Closed,
         LinkError::Read(error) | LinkError::Write(error) if TlsFault::is_alert(error) => {
             LinkFault::TlsAlert(Numbered(error).to_string())
         }

@@ -133,7 +133,10 @@ impl Connection {
                     pause = None;
                     Mail::default()
                 }
-                Step::Join(joins) => return Ok(End::Join(joins)),
+                Step::Join(joins) => {
+                    connection.keep_open();
+                    return Ok(End::Join(joins));
+                }
                 Step::NoMemory => {
                     self.log_no_memory();
                     pause = Some(Box::pin(sleep(MEMORY_RETRY)));
@@ -142,6 +145,7 @@ impl Connection {
             };
             framed.queue_all(mail.frames);
             if let Some(handshake) = mail.start_tls {
+                connection.keep_open();
                 return Ok(End::StartTls(handshake));
             }
             let has_room = framed.queued() < REPLY_BATCH.min(self.client.limits.queued);
