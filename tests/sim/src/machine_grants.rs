@@ -27,6 +27,18 @@ struct Grant {
     nack: Option<u32>,
     /// Whether another machine has been admitted with its node id since.
     is_id_taken: bool,
+    /// Whether the server has crashed since it gave the grant.
+    is_forgotten: bool,
+}
+
+/// An admitted client, as far as the server can tell it from the previous one with its id.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Newcomer {
+    /// It may be the previous machine with its id.
+    Indistinct,
+    /// It is another machine, but has heard a known node, so it need not wait after a crash.
+    Proven,
+    Distinct,
 }
 
 impl MachineGrants {
@@ -36,13 +48,23 @@ impl MachineGrants {
         unexpired.map(|(&machine, grant)| (machine, grant.ring))
     }
 
-    /// Records an admission. The rule does not apply if the server cannot tell the machine from the
-    /// previous one with its id.
-    pub(crate) fn on_admitted(&mut self, machine: Machine, is_distinct: bool) {
+    pub(crate) fn on_admitted(&mut self, machine: Machine, newcomer: Newcomer) {
         for (holder, grant) in &mut self.0 {
             if holder.0 == machine.0 {
-                grant.is_id_taken = is_distinct && *holder != machine;
+                grant.is_id_taken = *holder != machine
+                    && match newcomer {
+                        Newcomer::Indistinct => false,
+                        Newcomer::Proven => !grant.is_forgotten,
+                        Newcomer::Distinct => true,
+                    };
             }
+        }
+    }
+
+    /// Records that the server has lost its grants, and with them the ids that have been taken.
+    pub(crate) fn on_lost(&mut self) {
+        for grant in self.0.values_mut() {
+            (grant.is_id_taken, grant.is_forgotten) = (false, true);
         }
     }
 
@@ -99,6 +121,7 @@ impl MachineGrants {
             heartbeat,
             nack: None,
             is_id_taken: false,
+            is_forgotten: false,
         };
         self.0.insert(to, grant);
         Ok(())
@@ -108,4 +131,48 @@ impl MachineGrants {
 /// A vote lasts at least for `quorum.device.timeout`, which is 1.25 heartbeats.
 const fn end_of_vote(heard_at: u64, heartbeat: u64) -> u64 {
     heard_at + heartbeat * 5 / 4
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use libqdevice::wire::VoteReply;
+
+    const NODE: Machine = (NodeId(1), None);
+    const CLONE: Machine = (NodeId(1), Some(0));
+
+    fn ack(grants: &mut MachineGrants, to: Machine) -> Checked {
+        let message = Message::VoteInfo(VoteReply {
+            seq: Some(1),
+            vote: Some(Vote::Ack),
+            ring: Some(RingId::new(1, 4)),
+            ..VoteReply::default()
+        });
+        grants.check_sent(0, (PeerId(1), to), (0, 8_000), &message)
+    }
+
+    #[test]
+    fn crash_excuses_only_what_server_cannot_know() {
+        use Newcomer::{Distinct, Proven};
+        // Whether the server crashes before and after the admission, and whether the rule holds.
+        for (before, newcomer, after, is_excused) in [
+            (false, Distinct, false, false),
+            (false, Proven, false, false),
+            (true, Distinct, false, false),
+            (true, Proven, false, true),
+            (false, Distinct, true, true),
+        ] {
+            let mut grants = MachineGrants::default();
+            ack(&mut grants, NODE).unwrap();
+            if before {
+                grants.on_lost();
+            }
+            grants.on_admitted(CLONE, newcomer);
+            if after {
+                grants.on_lost();
+            }
+            let case = (before, newcomer, after);
+            assert_eq!(ack(&mut grants, CLONE).is_ok(), is_excused, "{case:?}");
+        }
+    }
 }

@@ -2,6 +2,7 @@
 
 use super::records::{Client, Fact};
 use crate::invariants::{Checked, Rule, broken};
+use crate::machine_grants::Newcomer;
 use crate::program::ServerProgram;
 use crate::world::World;
 use libqdevice::base::TlsSupport;
@@ -45,7 +46,10 @@ impl World {
         };
         owners.has_new_report = matches!(message, Message::NodeList(_))
             || matches!(message, Message::Relay(_)) && profile.is_some();
-        owners.grants.on_received(self.now, peer, message);
+        // The server ignores the rest of a connection that it has closed.
+        if owners.clients.contains_key(&peer) {
+            owners.grants.on_received(self.now, peer, message);
+        }
         if owners.grants.held(self.now).next().is_some() {
             owners.busy_at = self.now;
         }
@@ -204,7 +208,7 @@ impl World {
         let is_distinct = last.is_some_and(|last| {
             // A crashed server must admit a C node that may have kept its vote.
             let may_be_holder = last.is_c() && client.may_keep_vote() && owners.has_crashed;
-            !last.looks_like(&client) && !may_be_holder && !last.keeps_vote()
+            !last.looks_like(&client) && !may_be_holder && !owners.endless.contains(&node)
         });
         let is_same = last.is_some_and(|last| {
             let facts = |one: &Client| (one.host, one.local, one.process, one.is_verified);
@@ -212,9 +216,19 @@ impl World {
         });
         let is_peer =
             owners.passes_by_ring(&client) || client.has_known_ring && !client.heard.is_empty();
-        owners
-            .grants
-            .on_admitted(client.machine(), is_distinct && !is_peer);
+        // A crash may have brought back an earlier record of a node that the client has heard.
+        let may_be_outdated = owners.known.values().any(|(_, stored)| stored.is_unsure);
+        let newcomer = if !is_distinct || is_peer {
+            Newcomer::Indistinct
+        } else if owners.has_known_peer(&client) || may_be_outdated && !client.heard.is_empty() {
+            Newcomer::Proven
+        } else {
+            Newcomer::Distinct
+        };
+        owners.grants.on_admitted(client.machine(), newcomer);
+        if client.keeps_vote() {
+            owners.endless.insert(node);
+        }
 
         if !is_same {
             let mut stored = Fact::default();

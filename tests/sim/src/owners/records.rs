@@ -17,6 +17,8 @@ pub(crate) struct Owners {
     /// Last admitted client of each node id, and whether the server remembers it.
     pub(super) known: BTreeMap<NodeId, (Client, Fact)>,
     pub(super) grants: MachineGrants,
+    /// Ids that a C node with `2nodelms` has had. Later clients inherit its endless grant.
+    pub(super) endless: BTreeSet<NodeId>,
     /// Real nodes that have been refused or displaced for lack of a certificate since they were
     /// last admitted.
     pub(crate) without_certificate: BTreeSet<NodeId>,
@@ -132,8 +134,9 @@ impl Owners {
         (self.challenged_at, self.busy_at, self.started_at) = (None, now, now);
     }
 
-    pub(crate) const fn on_lost_grants(&mut self) {
+    pub(crate) fn on_lost_grants(&mut self) {
         self.has_crashed = true;
+        self.grants.on_lost();
     }
 
     pub(crate) fn on_crash(&mut self, now: u64) {
@@ -228,6 +231,15 @@ impl Owners {
         client.has_known_ring && (has_c_node || self.last_of(client.machine().0).is_none())
     }
 
+    /// Whether a client has heard the process number of a node that the server may trust.
+    pub(super) fn has_known_peer(&self, client: &Client) -> bool {
+        self.known.values().any(|(one, stored)| {
+            let is_trusted = one.is_verified || !self.has_verified_node();
+            let is_heard = one.process.is_some_and(|it| client.heard.contains(&it));
+            stored.is_true && is_trusted && is_heard
+        })
+    }
+
     /// Returns why a namesake must be refused. `verifies` says whether the server checks
     /// certificates. The exceptions are those of docs/reference/cluster-names.md.
     pub(super) fn objection(
@@ -244,15 +256,10 @@ impl Owners {
         let has_lost_certificate =
             verifies && !namesake.is_verified && last.is_some_and(|last| last.is_verified);
         let may_be_outdated = self.known.values().any(|(_, stored)| stored.is_unsure);
-        let has_known_peer = self.known.values().any(|(one, stored)| {
-            let is_trusted = one.is_verified || !self.has_verified_node();
-            let is_heard = one.process.is_some_and(|it| namesake.heard.contains(&it));
-            stored.is_true && is_trusted && is_heard
-        });
         let may_have_kept_vote =
             namesake.may_keep_vote() && (last.is_none_or(Client::is_c) || self.remembers(namesake));
         if may_be_outdated
-            || has_known_peer
+            || self.has_known_peer(namesake)
             || self.remembers(namesake) && !has_lost_certificate
             || self.passes_by_ring(namesake)
             || may_have_kept_vote && namesake.keeps_vote()
