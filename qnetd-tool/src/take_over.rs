@@ -19,7 +19,7 @@ use std::time::Duration;
 pub(crate) fn run(context: &Context, name: &ClusterName, options: ChangeOptions) -> Exit {
     change::run(context, "take-over", options, |change| {
         let daemon = context.daemon();
-        let Some(cluster) = reports::connected(daemon, name)? else {
+        let Some(cluster) = settled_report(daemon, name)? else {
             bail!(Problem::by_hand(
                 "No node of this cluster is connected",
                 "run corosync-qnetd-tool status to see the cluster names, or run corosync-qdevice-tool doctor on a node"
@@ -61,6 +61,18 @@ pub(crate) fn run(context: &Context, name: &ClusterName, options: ChangeOptions)
     })
 }
 
+/// Returns the report of a connected cluster. A node that has just connected has not yet said which
+/// arbiters it uses, so this asks again before the command concludes that it has nothing to do.
+#[expect(clippy::disallowed_methods, reason = "the report has no event")]
+fn settled_report(daemon: Source<'_>, name: &ClusterName) -> anyhow::Result<Option<ClusterReport>> {
+    let cluster = reports::connected(daemon, name)?;
+    if cluster.as_ref().is_none_or(|it| it.awaits_nodes) {
+        return Ok(cluster);
+    }
+    thread::sleep(ANNOUNCEMENT_TIME);
+    Ok(reports::connected(daemon, name)?)
+}
+
 /// Fails unless the take-over has its effect in time.
 #[expect(
     clippy::disallowed_methods,
@@ -99,5 +111,7 @@ const HEARTBEATS: u64 = 6;
 
 /// The default heartbeat. A missing node may have it, even if the connected ones use a shorter one.
 const MIN_HEARTBEAT_MS: u64 = 8_000;
+
+const ANNOUNCEMENT_TIME: Duration = Duration::from_secs(1);
 
 const PAUSE: Duration = Duration::from_millis(250);
