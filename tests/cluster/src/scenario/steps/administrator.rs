@@ -35,6 +35,7 @@ pub(in crate::scenario) fn section(file: &str, heading: &str) -> Result<String> 
 pub(in crate::scenario) fn steps(section: &str) -> Result<Vec<Step>> {
     let mut steps = Vec::new();
     let mut place = "";
+    let section = section.replace("\\\n", "");
     for line in section.lines().filter(|line| line.starts_with("    ")) {
         let (command, comment) = line.split_once(" # ").unwrap_or((line, ""));
         if comment.starts_with("on ") {
