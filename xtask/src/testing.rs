@@ -10,7 +10,7 @@ use std::process::Command;
 #[derive(Debug, PartialEq, Eq, Args)]
 pub(crate) struct Options {
     /// Run everything that CI runs, with cargo-nextest
-    #[arg(long, alias = "rest", conflicts_with_all = ["words", "test_words"])]
+    #[arg(long, conflicts_with_all = ["words", "test_words"])]
     all: bool,
     /// Arguments of cargo test
     #[arg(value_name = "NAME", allow_hyphen_values = true)]
