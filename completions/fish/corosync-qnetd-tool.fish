@@ -106,7 +106,7 @@ complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand 
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand test-hooks" -s p -l socket -d 'Path to the daemon\'s local socket' -r -F
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand test-hooks" -l json -d 'Print JSON'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand test-hooks" -s h -l help -d 'Show this help'
-complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand mute" -l for -d 'Length of the mute, such as 30m, 4h or 2d (at most 30d)' -r
+complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand mute" -l for -d 'Length of the mute, such as 30m, 4h or 2d (at most 7d)' -r
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand mute" -s p -l socket -d 'Path to the daemon\'s local socket' -r -F
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand mute" -l dry-run -d 'Show what the command would do without changing anything'
 complete -c corosync-qnetd-tool -n "__fish_corosync_qnetd_tool_using_subcommand mute" -s y -l yes -d 'Do not ask for confirmation before a dangerous step'

@@ -14,7 +14,7 @@ use qdevice_system::problem::Problem;
 
 #[derive(Debug, Clone, Copy, clap::Args)]
 pub struct MuteOptions {
-    /// Length of the mute, such as 30m, 4h or 2d (at most 30d)
+    /// Length of the mute, such as 30m, 4h or 2d (at most 7d)
     #[arg(long = "for", value_name = "TIME", value_parser = length)]
     pub length: Millis,
     #[command(flatten)]
@@ -29,7 +29,7 @@ fn length(text: &str) -> Result<Millis, &'static str> {
     };
     match millis() {
         Some(millis) if (1..=LONGEST_MUTE.0).contains(&millis) => Ok(Millis(millis)),
-        Some(_) | None => Err("Give a duration such as 30m, 4h or 2d, and at most 30d"),
+        Some(_) | None => Err("Give a duration such as 30m, 4h or 2d, and at most 7d"),
     }
 }
 
@@ -105,9 +105,9 @@ mod tests {
     fn length_needs_a_unit_and_has_a_limit() {
         assert_eq!(length("4h"), Ok(Millis(14_400_000)));
         assert_eq!(length("1h30m"), Ok(Millis(5_400_000)));
-        assert_eq!(length("30d"), Ok(LONGEST_MUTE));
+        assert_eq!(length("7d"), Ok(LONGEST_MUTE));
         for text in [
-            "", "4", "0s", "-4h", "4h ago", "30d1s", "1 month", "forever",
+            "", "4", "0s", "-4h", "4h ago", "7d1s", "1 month", "forever",
         ] {
             assert!(length(text).is_err(), "{text}");
         }

@@ -14,7 +14,7 @@ pub enum RequestError {
         String::from_utf8_lossy(.0)
     )]
     InvalidSplit(Vec<u8>),
-    #[error("The length of a mute must be a number of milliseconds, and at most 30 days")]
+    #[error("The length of a mute must be a number of milliseconds, and at most 7 days")]
     InvalidMute,
     #[error("Command too long")]
     TooLong,

@@ -66,7 +66,7 @@ fn arbiter_shows_its_mute_across_a_restart() {
     let tool = Tool("qnetd-tool", testbed.arbiter_socket());
     let until = || tool.json("status")["muted_clusters"][0]["until_ms"].as_u64();
     tool.expect("mute loopback", 1, "--for <TIME>");
-    tool.expect("mute loopback --for 31d", 1, "at most 30d");
+    tool.expect("mute loopback --for 8d", 1, "at most 7d");
     tool.expect("mute other --for 4h", 4, "Cluster other is unknown");
     tool.expect("mute loopback --for 4h --dry-run", 0, "would  Mute");
     assert_eq!(until(), None);

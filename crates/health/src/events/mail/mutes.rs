@@ -5,8 +5,9 @@ use libqdevice::report::{Moment, MutedCluster};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// Limit for the length of a mute, so that a forgotten one cannot hide problems for good.
-pub const LONGEST_MUTE: Millis = Millis(30 * 24 * 3_600_000);
+/// Limit for the length of a mute. The arbiter forgets a lost cluster after a week, so a longer
+/// mute could hide that loss for good.
+pub const LONGEST_MUTE: Millis = Millis(7 * 24 * 3_600_000);
 
 /// The mutes by the name of their topic. Unlike the other times of the outbox, theirs are calendar
 /// times, because the administrator has been told at which hour the mute ends.
