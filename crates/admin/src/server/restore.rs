@@ -51,12 +51,13 @@ pub fn check(dir: &Path, backup: &Backup) -> Result<Vec<String>, Failure> {
     unpack(backup.files(), &trial, &trial, Owner::caller())?;
     // A restore cannot use the backup if its settings are damaged.
     HostFiles::of(backup)?;
-    Ok(describe(
-        backup,
-        &trial,
-        dir,
-        &compare_identity(&trial, dir)?,
-    ))
+    let mut lines = describe(backup, &trial, dir, &compare_identity(&trial, dir)?);
+    if backup.is_history_cut {
+        let warning = "Warning: this file is cut off within its history. The keys and settings \
+                       are intact, but the latest events are missing.";
+        lines.push(warning.to_owned());
+    }
+    Ok(lines)
 }
 
 /// Describes a backup that is unpacked in `new`, and what it means for the revocations and the CAs
