@@ -106,9 +106,7 @@ mod tests {
         assert_eq!(length("4h"), Ok(Millis(14_400_000)));
         assert_eq!(length("1h30m"), Ok(Millis(5_400_000)));
         assert_eq!(length("7d"), Ok(LONGEST_MUTE));
-        for text in [
-            "", "4", "0s", "-4h", "4h ago", "7d1s", "1 month", "forever",
-        ] {
+        for text in ["", "4", "0s", "-4h", "4h ago", "7d1s", "1 month", "forever"] {
             assert!(length(text).is_err(), "{text}");
         }
     }

@@ -100,15 +100,16 @@ fn lock_file(program: &Path, args: &[&str]) -> io::Result<File> {
 /// Returns the directories of `PATH`, of this tool, and of the system. Under cron or `su`, `PATH`
 /// lacks some of them.
 fn search_path() -> OsString {
+    let inherited = env::var_os("PATH").unwrap_or_default();
     let tool = env::current_exe().ok();
-    let own = tool.as_deref().and_then(Path::parent).map(OsString::from);
-    let lists = [env::var_os("PATH"), own, Some(SYSTEM.into())];
-    let lists: Vec<OsString> = lists
-        .into_iter()
-        .flatten()
-        .filter(|it| !it.is_empty())
+    let directories: Vec<OsString> = env::split_paths(&inherited)
+        // An empty entry would stand for the current directory.
+        .filter(|directory| !directory.as_os_str().is_empty())
+        .chain(tool.as_deref().and_then(Path::parent).map(Path::to_owned))
+        .chain(env::split_paths(SYSTEM))
+        .map(OsString::from)
         .collect();
-    lists.join(OsStr::new(":"))
+    directories.join(OsStr::new(":"))
 }
 
 const SYSTEM: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
