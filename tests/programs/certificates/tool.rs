@@ -87,24 +87,11 @@ fn dry_run_warns_of_cut_history() {
     };
     host.run_ok(OURS.server, &["-i"]);
     assert_eq!(tool(&host, "backup /etc/corosync/a.tar").exit, Some(0));
-    let plain = fs::read(host.path("a.tar")).unwrap();
-    let mut longer = tar::Builder::new(Vec::new());
-    for entry in tar::Archive::new(&plain[..]).entries().unwrap() {
-        let entry = entry.unwrap();
-        let header = entry.header().clone();
-        if *header.path_bytes() != *b"state.history" {
-            longer.append(&header, entry).unwrap();
-        }
-    }
-    let history = vec![b'\n'; 20_000];
-    let mut header = tar::Header::new_gnu();
-    header.set_size(20_000);
-    header.set_mode(0o600);
-    longer
-        .append_data(&mut header, "state.history", &history[..])
-        .unwrap();
-    let whole = longer.into_inner().unwrap();
-    for missing in [0, 8_000] {
+    fs::write(host.path("state.history"), vec![b'\n'; 100_000]).unwrap();
+    let append = "cd /etc/corosync && tar -rf a.tar state.history";
+    host.run_ok("sh", &["-c", append]);
+    let whole = fs::read(host.path("a.tar")).unwrap();
+    for missing in [0, 50_000] {
         fs::write(host.path("b.tar"), &whole[..whole.len() - missing]).unwrap();
         let planned = tool(&host, "restore /etc/corosync/b.tar --dry-run");
         assert_eq!(planned.exit, Some(0), "{planned:?}");
