@@ -396,6 +396,9 @@ mod tests {
             reason: VoteReason::TieBreaker,
         };
         let text = words::finding(&report.names(), &finding);
-        assert!(text.starts_with("partition east1, node 4 gets"), "{text}");
+        assert!(
+            text.starts_with("partition east1, node 4 is chosen"),
+            "{text}"
+        );
     }
 }
