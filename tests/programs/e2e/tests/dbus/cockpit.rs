@@ -108,16 +108,22 @@ fn phone_opens_cluster_at_its_top() {
     browser.until_shown("#name", "c00");
     browser.click("#back", 1);
     browser.until_shown("#clusters", "c29");
-    browser.until("scrollTo(0, document.body.scrollHeight), scrollY > 500");
     let row = "#clusters [data-key=c22]";
-    let [_, place] = browser.centre(row);
-    browser.click(row, 1);
+    let top = format!("document.querySelector({row:?}).parentElement.getBoundingClientRect().top");
+    // A reply of the tools can move the list, so one script measures and clicks.
+    let place = browser.run(&format!(
+        "(link => {{
+            link.scrollIntoView({{block: 'center'}});
+            const top = {top};
+            link.dispatchEvent(new MouseEvent('click', {{bubbles: true, detail: 1}}));
+            return top;
+        }})(document.querySelector({row:?}))"
+    ));
     browser.until_shown("#name", "c22");
     assert_eq!(browser.run("scrollY"), json!(0));
     browser.run("history.back()");
     browser.until_shown("#clusters", "c22");
-    let [_, new_place] = browser.centre(row);
-    assert!((new_place - place).abs() < 2.0, "{place} {new_place}");
+    browser.until(&format!("scrollY > 500 && Math.abs({top} - {place}) < 2"));
     browser.click(row, 1);
     browser.until_shown("#name", "c22");
 
