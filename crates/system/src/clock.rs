@@ -202,7 +202,7 @@ mod tests {
     #[tokio::test]
     async fn postponed_alarm_fires_later() {
         let mut alarm = Alarm::new().unwrap();
-        let (early, late) = (now().after(Millis(5)), now().after(Millis(30)));
+        let (early, late) = (now().after(Millis(500)), now().after(Millis(530)));
         tokio::select! {
             biased;
             _ = alarm.reached(Some(early)) => panic!("fired too early"),
