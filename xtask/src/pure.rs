@@ -9,7 +9,8 @@ use std::path::Path;
 const CRATES: [&str; 2] = ["libqdevice", "crates/health"];
 
 /// Dependencies that perform no I/O.
-const DEPENDENCIES: [&str; 6] = [
+const DEPENDENCIES: [&str; 7] = [
+    "hex",
     "libqdevice",
     "postcard",
     "schemars",
