@@ -174,8 +174,8 @@ fn reports_that_c_daemon_lacks_json() {
         &["what-if", "1/2", "-c", "K"],
     ] {
         let result = tool("qnetd-tool", &testbed.arbiter_socket(), args);
-        let line = "corosync-qnetd-tool: This daemon does not support JSON, because it is either the C version or older than \
-            this tool\n";
+        let line =
+            "corosync-qnetd-tool: This daemon does not support JSON, because it is the C version\n";
         assert_eq!(
             result,
             (String::new(), line.to_owned(), Some(4)),
