@@ -237,14 +237,14 @@ mod tests {
     #[test]
     fn mute_needs_a_limited_length() {
         assert_eq!(
-            QnetdRequest::parse(b"mute 2592000000 cluster \"a b\" \n"),
+            QnetdRequest::parse(b"mute 604800000 cluster \"a b\" \n"),
             Ok(QnetdRequest::Mute("a b".into(), LONGEST_MUTE))
         );
         assert_eq!(
             QnetdRequest::parse(b"mute 1\n"),
             Err(RequestError::NoCluster)
         );
-        for line in ["mute\n", "mute 0\n", "mute 4h\n", "mute 2592000001\n"] {
+        for line in ["mute\n", "mute 0\n", "mute 4h\n", "mute 604800001\n"] {
             let parsed = QdeviceRequest::parse(line.as_bytes());
             assert_eq!(parsed, Err(RequestError::InvalidMute), "{line}");
         }
