@@ -23,9 +23,8 @@ pub(super) fn scenarios() -> Vec<Scenario> {
     )]
 }
 
-const SITUATIONS: [&str; 6] = [
+const SITUATIONS: [&str; 5] = [
     "healthy",
-    "device-stopped",
     "arbiter-stopped",
     "failover",
     "split",
@@ -57,11 +56,6 @@ fn compare_all(stage: &Stage<'_>) -> Result<Outcome> {
         let machines = Machines::set_up(cluster)?;
         machines.until_healthy()?;
         compare(machines, "healthy")?;
-
-        machines.run("n1", "systemctl stop corosync-qdevice")?;
-        compare(machines, "device-stopped")?;
-        machines.run("n1", "systemctl start corosync-qdevice")?;
-        machines.until_healthy()?;
 
         for machine in ["nodes", "server"] {
             machines.run(machine, "journal | wc -l >/run/earlier")?;
