@@ -161,7 +161,10 @@ function showTable(/** @type {HTMLElement} */ body, /** @type {string[][]} */ ro
 function showProblems() {
     const examined = isAdministrator() ? examination.value?.findings : undefined;
     /** @type {Finding[]} */
-    const findings = examined ?? (device && !hasSummary() ? [health()] : status.findings ?? []);
+    const reported = examined ?? (device && !hasSummary() ? [health()] : status.findings ?? []);
+    // The findings and the mode come from separate replies, so a reload can lie between them.
+    const findings =
+        reported.filter(({ code }) => code !== "heuristics-fail" || device?.Mode !== "off");
     const ofSeverity = (/** @type {string} */ wanted) =>
         findings.filter(({ severity }) => severity === wanted);
     const problems = [...ofSeverity("error"), ...ofSeverity("warning")];
