@@ -283,7 +283,9 @@ impl Cluster {
         let mut missing = Vec::new();
         for (other_id, other) in &mut self.nodes {
             // A node that has just booted is alone at first, although the others have not failed.
-            let is_counted = !is_first || other.sight == Sight::Lost;
+            let has_failed =
+                other.sight == Sight::Lost && other.departure.1 != Some(Farewell::Stop);
+            let is_counted = !is_first || has_failed;
             let has_gone = before.contains(other_id) && !members.contains(other_id);
             if is_counted && has_gone && !replace(&mut other.has_left, true) {
                 missing.push(*other_id);

@@ -223,7 +223,15 @@ impl Incident {
     /// Whether clean stops have caused all of the incident, and nodes have lacked quorum only
     /// briefly while they stopped or started.
     pub fn is_planned(&self) -> bool {
-        self.is_routine() && self.failures().all(|step| step.fact.is_clean_stop())
+        // A crash of our arbiter resets the connection instead of closing it.
+        let is_arbiter_stop =
+            |step: &Step| step.fact == Fact::ArbiterLost(Some(ServerLoss::Closed));
+        let has_arbiter_stopped = self.failures().any(is_arbiter_stop);
+        let is_of_stop = |step: &Step| match step.fact {
+            Fact::ArbiterLost(_) | Fact::ArbiterUnavailable(_) => has_arbiter_stopped,
+            _ => step.fact.is_clean_stop(),
+        };
+        self.is_routine() && self.failures().all(is_of_stop)
     }
 
     /// Whether the incident looks like planned work, so that one line is enough for it.

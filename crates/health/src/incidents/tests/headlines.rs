@@ -379,3 +379,35 @@ fn first_update_names_new_version() {
         .join(102, 2);
     assert_has(&history.text(Source::Qnetd), &["the new version 4.0.1."]);
 }
+
+#[test]
+fn joint_shutdown_of_all_nodes_is_planned() {
+    let mut history = History::healthy();
+    for node in [1, 2] {
+        let stop = json!({"node": node, "reason": "closed", "farewell": "stop"});
+        history.add(100, "node-disconnected", stop);
+    }
+    history
+        .connect(140, 1, &[1])
+        .quorum(140, 1, "quorate")
+        .ring(150, 1, &[1, 2])
+        .join(150, 2);
+    let totals = &history.select(Source::Qnetd, DB).totals[0];
+    let counts = (totals.planned_stops, totals.incidents, totals.unknown_ms);
+    assert_eq!(counts, (1, 0, 0), "{}", history.text(Source::Qnetd));
+}
+
+#[test]
+fn only_a_clean_stop_of_the_arbiter_is_planned() {
+    for (reason, expected) in [("closed", (1, 0)), ("link-failed", (0, 1))] {
+        let mut history = History::default();
+        history
+            .ring(0, 1, &[1, 2])
+            .quorum(0, 1, "quorate")
+            .add(100, "server-disconnected", json!({"reason": reason}))
+            .add(101, "server-unavailable", json!({"reason": "unreachable"}))
+            .add(105, "server-connected", json!({}));
+        let totals = &history.select(Source::Qdevice, DB).totals[0];
+        assert_eq!((totals.planned_stops, totals.incidents), expected);
+    }
+}
