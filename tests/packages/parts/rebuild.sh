@@ -22,7 +22,7 @@ rebuilt_arbiter() {
     check "the listing has every cluster" has_states 'gone enrolled trial connected waiting enrolled'
 
     for _ in 1 2; do
-        documented server 'corosync-qnetd-tool backup /root/qnetd.tar --yes' docs/guide/tasks.md
+        documented server 'corosync-qnetd-tool backup /root/qnetd.tar --yes >/dev/null' docs/guide/tasks.md
     done
     documented server 'corosync-qnetd-tool restore /root/qnetd.tar --dry-run' docs/guide/tasks.md
     step server 'corosync-qnetd-tool backup qnetd.tar'
