@@ -114,6 +114,16 @@ impl Situation<'_> {
         grants.map(|(node, _)| node.id).collect()
     }
 
+    /// Whether a candidate is another process than the last client with its id. Only its addresses
+    /// can show that for a C node.
+    pub(in crate::server) fn is_other_process(self, candidate: &Candidate<'_>) -> bool {
+        self.known(candidate.node)
+            .is_some_and(|last| match last.process {
+                Some(process) => candidate.init.run != Some(process),
+                None => !last.addresses.matches(candidate.addresses()),
+            })
+    }
+
     fn rival(
         self,
         cluster: &Cluster,

@@ -101,6 +101,9 @@ pub(in crate::server) const fn decide(evidence: Evidence) -> Result<Standing, Re
             => Ok(Standing::Unopposed),
 
         E { is_vote_held: true, .. } => Err(Refusal::VoteOfKnownNode),
+        // A running C node cannot show that only its address has changed.
+        E { machine: OtherOfC, can_prove: false, certificate: Shown | Missing, .. }
+            => Ok(Standing::Unopposed),
         E { is_head_start: true, .. } => Err(Refusal::KnownNodesFirst),
         E { .. } => Ok(Standing::Unopposed),
     }

@@ -130,6 +130,11 @@ impl Cluster {
         self.guard.disown(node);
     }
 
+    /// See [`Guard::on_other_process`].
+    pub(super) fn on_other_process(&mut self, node: NodeId) {
+        self.guard.on_other_process(node);
+    }
+
     /// Adds a node that has passed [`check`](Self::check).
     pub(super) fn add(&mut self, candidate: &Candidate<'_>, turn: &mut Turn<'_>) {
         let node = candidate.node;

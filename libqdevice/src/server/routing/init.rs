@@ -117,6 +117,7 @@ impl Parts {
         };
         let displaced = situation.displaced_by(candidate, standing);
         let foreign_grants = situation.foreign_grants(candidate, standing, &displaced);
+        let is_other_process = situation.is_other_process(candidate);
         for (node, reason) in displaced {
             self.registry.on_displaced(name, node);
             if let Some(peer) = self.clusters.named(name).and_then(|it| it.peer_of(node)) {
@@ -131,6 +132,9 @@ impl Parts {
         self.clusters.change(id, |cluster| {
             for node in foreign_grants {
                 cluster.disown_grant(node);
+            }
+            if is_other_process {
+                cluster.on_other_process(candidate.node);
             }
             let change = self.registry.on_admitted(cluster, candidate, turn.config);
             if let Some((client, addresses)) = cluster.client(candidate.node).zip(change) {

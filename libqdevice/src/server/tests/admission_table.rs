@@ -117,13 +117,14 @@ impl Table {
             let actions = self.bench.send(peer, report);
             self.answer(actions);
         }
+        let mut report = NodeListReport::new(5, NodeListKind::Quorum, NodeList::of_ids(members));
         if words.contains("keeps") {
-            let report = NodeListReport {
-                quorate: Some(Quorate::Yes),
-                lease: Some(LeaseUpdate::Kept),
-                ..NodeListReport::new(5, NodeListKind::Quorum, NodeList::of_ids(members))
-            };
+            (report.quorate, report.lease) = (Some(Quorate::Yes), Some(LeaseUpdate::Kept));
             self.bench.send(peer, Message::NodeList(report));
+        } else if words.contains("inquorate") {
+            report.quorate = Some(Quorate::No);
+            let actions = self.bench.send(peer, Message::NodeList(report));
+            self.answer(actions);
         }
         if displaced.is_empty() {
             "admitted".to_owned()
@@ -167,7 +168,7 @@ fn parse(words: &str) -> (u32, Client, Vec<u32>) {
             "old" => client.program = Program::WithoutProof,
             "lms" => client.algorithm = Algorithm::Lms,
             "2nodelms" => client.algorithm = Algorithm::TwoNodeLms,
-            "keeps" => {}
+            "keeps" | "inquorate" => {}
             "clone" => client = client.on_machine(50 + id),
             "at" => client.host = value.parse().unwrap(),
             "local" => client.local = value.parse().unwrap(),

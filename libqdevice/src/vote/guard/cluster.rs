@@ -44,6 +44,8 @@ pub(super) struct Link {
     /// Sequence number of the last pushed vote. The first is 1.
     pub(super) seq: u32,
     pub(super) awaits: Awaits,
+    /// See [`Guard::on_other_process`].
+    is_other_process: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -117,8 +119,19 @@ impl Guard {
             expiry,
             seq: 0,
             awaits: Awaits::Nothing,
+            is_other_process: false,
         };
         self.links.insert(node, Box::new(link));
+    }
+
+    /// Records that a new connection is not from the process that last had its node id.
+    ///
+    /// Its confirmations then only end a grant that it has received or renewed itself. The earlier
+    /// process may still run on another machine, because a clone can look like a rebooted node.
+    pub fn on_other_process(&mut self, node: NodeId) {
+        if let Some(link) = self.links.get_mut(&node) {
+            link.is_other_process = true;
+        }
     }
 
     /// Records that a node's grant belongs to another machine than the next client with its id.
@@ -137,12 +150,14 @@ impl Guard {
     }
 
     /// Records that a node has confirmed the vote numbered `seq`. If that vote is the node's latest
-    /// NACK, ends the node's grant and returns `true`.
+    /// NACK, ends any grant that the node can give up, and returns `true`.
     pub fn on_confirmation(&mut self, node: NodeId, seq: u32) -> bool {
         match self.links.get_mut(&node) {
             Some(link) if link.awaits == Awaits::Confirmation && link.seq == seq => {
                 link.awaits = Awaits::Nothing;
-                self.end_grant(node);
+                if !link.is_other_process || self.renewed_grant(node).is_some() {
+                    self.end_grant(node);
+                }
                 true
             }
             Some(_) | None => false,

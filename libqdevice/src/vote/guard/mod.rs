@@ -11,7 +11,8 @@
 //!   or
 //! - the node is disconnected and the grant expires.
 //!
-//! If another machine takes the node's id, [only the expiry](Guard::disown) ends the grant.
+//! A confirmation only counts from [the same process](Guard::on_other_process). If another machine
+//! takes the node's id, [only the expiry](Guard::disown) ends the grant.
 //!
 //! A restarted server that does not know its predecessor's grants assumes that every configured
 //! node holds one.

@@ -269,6 +269,8 @@ impl Owners {
         let has_precedence =
             |real: &Client| !real.is_namesake() && (real.is_verified || !namesake.is_verified);
         let mut holders = self.grants.held(now).map(|(machine, _)| machine);
+        let has_head_start =
+            |real: &Client| !real.is_c() || !namesake.is_c() || has_lost_certificate;
         // The server's clock may be 1 % fast.
         let head_start = namesake.heartbeat * 198 / 100;
         if !namesake.is_verified && self.has_verified_node() {
@@ -278,7 +280,7 @@ impl Owners {
             || self.remembers(namesake) && !namesake.is_c()
         {
             None
-        } else if last.is_some_and(has_precedence)
+        } else if last.is_some_and(|last| has_precedence(last) && has_head_start(last))
             && self.challenged_at.is_none_or(|at| now < at + head_start)
         {
             Some("the real nodes have had no time to return")
