@@ -39,7 +39,7 @@ pub(crate) fn is_ci() -> bool {
 
 /// Returns `PATH` with the directories that only root has in it, and with that of `install-tool`.
 pub(crate) fn path() -> String {
-    const INSTALLED: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../target/actionlint/bin");
+    const INSTALLED: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../target/tools/bin");
     std::env::var("PATH").unwrap_or_default() + ":/usr/sbin:/sbin:/usr/bin:/bin:" + INSTALLED
 }
 

@@ -1,3 +1,4 @@
+use crate::machine;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -55,7 +56,7 @@ pub(crate) fn nice_cargo(root: &Path) -> Command {
 /// Runs a cargo component.
 pub(crate) fn cargo_tool(root: &Path, tool: &str, args: &[&str]) -> Outcome {
     let mut command = nice_cargo(root);
-    command.arg(tool).args(args);
+    command.arg(tool).args(args).env("PATH", machine::path());
     status_of(command, &format!("cargo {tool}"))
 }
 
