@@ -227,9 +227,9 @@ impl Incident {
         let is_arbiter_stop =
             |step: &Step| step.fact == Fact::ArbiterLost(Some(ServerLoss::Closed));
         let has_arbiter_stopped = self.failures().any(is_arbiter_stop);
-        let is_of_stop = |step: &Step| match step.fact {
-            Fact::ArbiterLost(_) | Fact::ArbiterUnavailable(_) => has_arbiter_stopped,
-            _ => step.fact.is_clean_stop(),
+        let is_of_stop = |Step { fact, .. }: &Step| {
+            let is_of_arbiter = matches!(fact, Fact::ArbiterLost(_) | Fact::ArbiterUnavailable(_));
+            fact.is_clean_stop() || is_of_arbiter && has_arbiter_stopped
         };
         self.is_routine() && self.failures().all(is_of_stop)
     }
