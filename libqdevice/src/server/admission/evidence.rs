@@ -5,7 +5,7 @@ use crate::base::{Algorithm, Millis, NodeId, Time, vote_times};
 use crate::server::cluster::{Candidate, Cluster, Session};
 use crate::server::registry::{Entry, KnownNode};
 use crate::server::{Refusal, ServerConfig};
-use crate::vote::guard::{ClientKind, Grant, Guard};
+use crate::vote::guard::{ClientKind, Grant, Guard, Holder};
 
 /// The state of the server that concerns one cluster name.
 #[derive(Debug, Clone, Copy)]
@@ -115,8 +115,12 @@ impl Situation<'_> {
     }
 
     /// Whether a candidate is another process than the last client with its id. Only its addresses
-    /// can show that for a C node.
+    /// can show that for a C node. Any client must be able to end a grant that never expires.
     pub(in crate::server) fn is_other_process(self, candidate: &Candidate<'_>) -> bool {
+        let holder = self.guard.and_then(|guard| guard.holder(candidate.node));
+        if holder.is_some_and(|holder| is_endless(holder, candidate.heartbeat)) {
+            return false;
+        }
         self.known(candidate.node)
             .is_some_and(|last| match last.process {
                 Some(process) => candidate.init.run != Some(process),
@@ -162,14 +166,10 @@ impl Situation<'_> {
     /// node out for good once it has another address.
     fn grants(&self, heartbeat: Millis) -> impl Iterator<Item = (&KnownNode, &Grant)> {
         let holders = self.guard.into_iter().flat_map(Guard::holders);
-        let longest = vote_times::longest_grant(heartbeat);
         holders.filter_map(move |(id, holder)| {
             let node = self.known(id)?;
-            let is_endless = holder
-                .until
-                .is_some_and(|it| it.apart > it.moved.after(longest));
             let is_its_own = !holder.is_disowned && !holder.grant.is_unknown();
-            (is_its_own && !is_endless && !holder.has_expired(self.now))
+            (is_its_own && !is_endless(holder, heartbeat) && !holder.has_expired(self.now))
                 .then_some((node, &holder.grant))
         })
     }
@@ -188,6 +188,14 @@ impl Situation<'_> {
             .filter(|(_, ring, nodes)| *ring == candidate.ring && nodes.contains(&candidate.node))
             .map(|(node, ..)| node)
     }
+}
+
+/// Whether a grant is that of a disconnected C node with `2nodelms`, which keeps its vote.
+fn is_endless(holder: &Holder, heartbeat: Millis) -> bool {
+    let longest = vote_times::longest_grant(heartbeat);
+    holder
+        .until
+        .is_some_and(|it| it.apart > it.moved.after(longest))
 }
 
 fn machine(last: Option<&KnownNode>, candidate: &Candidate<'_>) -> Machine {
