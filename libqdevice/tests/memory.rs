@@ -38,8 +38,13 @@ fn history_needs_less_than_640_bytes_per_client() {
 }
 
 /// Returns the memory per client after `action`, in bytes.
-fn measured(action: impl FnOnce(&mut Fleet)) -> usize {
+fn measured(action: impl Fn(&mut Fleet)) -> usize {
     let _guard = MEASURING.lock().unwrap_or_else(PoisonError::into_inner);
+    // The test harness allocates about 900 bytes in its own thread, just after it has started ours.
+    measured_once(&action).min(measured_once(&action))
+}
+
+fn measured_once(action: impl Fn(&mut Fleet)) -> usize {
     let before = Region::new(ALLOCATOR);
     let mut fleet = Fleet::new();
     action(&mut fleet);
